@@ -30,6 +30,7 @@ mod memtable;
 mod merge;
 mod page;
 mod reader;
+mod rollup_columns;
 mod row_columns;
 mod rowset;
 mod skip_index;
@@ -68,6 +69,7 @@ pub use page::{
     SpanPage, ValueDictionary,
 };
 pub use reader::{Block, BlockTraceIds, KeyCost, SearchSections, SplitIds};
+pub use rollup_columns::{RollupColumns, RollupRow, RollupValueVisitor};
 pub use row_columns::{RowColumns, TraceVisitor};
 pub use rowset::bitmap::RowBitmap;
 pub use rowset::row_set::{LookupResult, RowSet, ValueRows};

@@ -12,6 +12,7 @@ pub(crate) mod probe;
 pub(crate) mod records;
 pub(crate) mod row_values;
 pub(crate) mod source;
+pub(crate) mod stored_terms;
 pub(crate) mod tags;
 mod unindexed;
 

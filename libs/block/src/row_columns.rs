@@ -6,6 +6,7 @@
 use std::ops::{ControlFlow, Range};
 use std::sync::Arc;
 
+use clew_rollup::RollupField;
 use clew_traceql::plan::ScopedField;
 
 use crate::columns::narrow::entry_or_max;
@@ -20,8 +21,9 @@ use crate::lookup::row_values::{
     ValueRowsVisitor, ValueVisitor, sender_weights, unindexed_text_rows, visit_every_value,
     visit_with_events,
 };
-use crate::lookup::source::{IndexSource, RecordKind};
+use crate::lookup::source::{IndexSource, RecordKind, TermSource};
 use crate::memtable::{SpanTable, TableView};
+use crate::rollup_columns::{RollupValueVisitor, visit_rollup_values};
 use crate::rowset::row_set::{RowSet, contiguous_entries};
 use crate::term::{KeyScope, SENDER_WEIGHT};
 
@@ -121,19 +123,17 @@ pub trait RowColumns {
         visit: &mut ValueVisitor<'_>,
     ) -> Result<RowSet, BlockError>;
 
-    /// Visits what rollups need of the rare texts of a span attribute, with ascending rows. Returns
-    /// the rows that [`RowColumns::values`] does not know, and that are settled by this. Only span
-    /// tables support it.
+    /// Visits what rollups need of a field, or without a field of the names, for all rows or those
+    /// `within`. Returns the rows whose text is rare, so that their spans have to be decoded.
     ///
     /// # Errors
     /// [`BlockError::Corrupt`] when the index is damaged.
-    fn rare_peer_texts(
+    fn rollup_values(
         &self,
-        _name: &str,
-        _visit: &mut dyn FnMut(&str, &[u32]),
-    ) -> Result<RowSet, BlockError> {
-        Ok(RowSet::new())
-    }
+        field: Option<&RollupField>,
+        within: Option<&RowSet>,
+        visit: &mut RollupValueVisitor<'_>,
+    ) -> Result<RowSet, BlockError>;
 
     /// Visits the encoded instrumentation scopes with their rows.
     ///
@@ -394,6 +394,15 @@ impl RowColumns for &BlockSearcher {
         visit_scopes(*self, visit)
     }
 
+    fn rollup_values(
+        &self,
+        field: Option<&RollupField>,
+        within: Option<&RowSet>,
+        visit: &mut RollupValueVisitor<'_>,
+    ) -> Result<RowSet, BlockError> {
+        visit_rollup_values(*self, field, within, visit)
+    }
+
     fn require_narrow(&self, grid: &StepGrid, resources: bool, durations: bool) {
         let parts = self.parts();
         if parts.has_narrow_columns && StartSecondsColumn::grid_in_seconds(grid).is_some() {
@@ -552,21 +561,13 @@ impl RowColumns for TableView<'_> {
         visit_scopes(self, visit)
     }
 
-    fn rare_peer_texts(
+    fn rollup_values(
         &self,
-        name: &str,
-        visit: &mut dyn FnMut(&str, &[u32]),
+        field: Option<&RollupField>,
+        within: Option<&RowSet>,
+        visit: &mut RollupValueVisitor<'_>,
     ) -> Result<RowSet, BlockError> {
-        let terms = self.table().terms();
-        let Some(ordinal) = terms.find_key(KeyScope::Span, name.as_bytes()) else {
-            return Ok(RowSet::new());
-        };
-        let key = &terms.keys()[ordinal as usize];
-        let Some(texts) = key.peer_texts.as_ref().filter(|_| !key.repeated) else {
-            return Ok(RowSet::new());
-        };
-        texts.below(self.row_limit()).for_each(|(text, rows)| visit(text, rows));
-        self.rare_text_rows(ordinal)
+        visit_rollup_values(self, field, within, visit)
     }
 
     fn visit_every_value(

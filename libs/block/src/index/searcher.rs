@@ -22,7 +22,7 @@ use crate::lookup::any_field::{AnyFieldLookup, lookup_any_field, lookup_each_fie
 use crate::lookup::probe::{TermProbe, scalar_probe};
 use crate::lookup::records::lookup_resources;
 use crate::lookup::source::{
-    IndexSource, IndexedTraceInfo, KeyInfo, PostingsAddress, RecordKind, TermVisitor,
+    IndexSource, IndexedTraceInfo, KeyInfo, PostingsAddress, RecordKind, TermSource, TermVisitor,
 };
 use crate::lookup::tags::{self, TagName, TagValueSink, TagValuesEnd};
 use crate::lookup::{FILTERED_SHARE, duration_bounds, lookup, row_values};
@@ -300,21 +300,11 @@ impl BlockSearcher {
     }
 }
 
-impl IndexSource for BlockSearcher {
-    fn row_limit(&self) -> u32 {
-        self.index.rows()
-    }
-
+impl TermSource for BlockSearcher {
     fn key(&self, scope: KeyScope, name: &[u8]) -> Option<KeyInfo> {
         let handle = self.index.keys().find(scope, name)?;
         let key = self.index.keys().get(handle)?;
         Some(KeyInfo { handle, repeated: key.repeated, has_nesting: key.has_nesting })
-    }
-
-    fn visit_keys(&self, visit: &mut dyn FnMut(KeyScope, &str, u64)) {
-        for key in self.index.keys().all() {
-            visit(key.scope, &key.name, u64::from(key.rows));
-        }
     }
 
     fn visit_terms(
@@ -326,13 +316,6 @@ impl IndexSource for BlockSearcher {
         self.index.visit_terms(key, probe, visit)
     }
 
-    fn add_rows(&self, address: &PostingsAddress, rows: &mut RowSet) -> Result<(), BlockError> {
-        match address {
-            PostingsAddress::Postings(range, count) => self.index.add_postings(range, *count, rows),
-            PostingsAddress::Term(_) => Ok(()),
-        }
-    }
-
     fn visit_rows(
         &self,
         address: &PostingsAddress,
@@ -342,6 +325,46 @@ impl IndexSource for BlockSearcher {
             PostingsAddress::Postings(range, count) => {
                 self.index.visit_postings(range, *count, visit)
             }
+            PostingsAddress::Term(_) => Ok(()),
+        }
+    }
+
+    fn rare_text_rows(&self, key: u32) -> Result<RowSet, BlockError> {
+        self.index.rare_text_rows(key)
+    }
+
+    fn visit_rare_text_rows(
+        &self,
+        key: u32,
+        visit: &mut dyn FnMut(ValueRows<'_>),
+    ) -> Result<(), BlockError> {
+        self.index.visit_rare_text_rows(key, visit)
+    }
+
+    fn visit_rare_numbers(
+        &self,
+        key: u32,
+        type_code: u8,
+        visit: &mut dyn FnMut(u32, u64),
+    ) -> Result<(), BlockError> {
+        self.index.visit_rare_numbers(key, type_code, visit)
+    }
+}
+
+impl IndexSource for BlockSearcher {
+    fn row_limit(&self) -> u32 {
+        self.index.rows()
+    }
+
+    fn visit_keys(&self, visit: &mut dyn FnMut(KeyScope, &str, u64)) {
+        for key in self.index.keys().all() {
+            visit(key.scope, &key.name, u64::from(key.rows));
+        }
+    }
+
+    fn add_rows(&self, address: &PostingsAddress, rows: &mut RowSet) -> Result<(), BlockError> {
+        match address {
+            PostingsAddress::Postings(range, count) => self.index.add_postings(range, *count, rows),
             PostingsAddress::Term(_) => Ok(()),
         }
     }
@@ -366,27 +389,6 @@ impl IndexSource for BlockSearcher {
         pattern: &TextPattern,
     ) -> Result<Option<LookupResult>, BlockError> {
         self.text.as_ref().map_or(Ok(None), |text| text.lookup(key, pattern))
-    }
-
-    fn rare_text_rows(&self, key: u32) -> Result<RowSet, BlockError> {
-        self.index.rare_text_rows(key)
-    }
-
-    fn visit_rare_text_rows(
-        &self,
-        key: u32,
-        visit: &mut dyn FnMut(ValueRows<'_>),
-    ) -> Result<(), BlockError> {
-        self.index.visit_rare_text_rows(key, visit)
-    }
-
-    fn visit_rare_numbers(
-        &self,
-        key: u32,
-        type_code: u8,
-        visit: &mut dyn FnMut(u32, u64),
-    ) -> Result<(), BlockError> {
-        self.index.visit_rare_numbers(key, type_code, visit)
     }
 
     fn count_rows(&self, address: &PostingsAddress) -> u64 {

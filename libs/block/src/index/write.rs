@@ -15,6 +15,7 @@ use crate::encoding::codec::{put_bytes, to_u32};
 use crate::encoding::hash::hash64;
 use crate::error::BlockError;
 use crate::format::records::{InternedRecord, RecordInterner};
+use crate::lookup::stored_terms::StoredTerms;
 use crate::page::PageEntry;
 use crate::term::store::{KeyEntry, RareValues, TermStore};
 use crate::term::{KeyScope, NESTED_TEXT, SEVERAL_EVENTS, code, intrinsic};
@@ -47,6 +48,17 @@ impl MappedTermStore<'_> {
             None => Some(row),
             Some(renumbered) => renumbered.get(row as usize).copied().filter(|row| *row != DROPPED),
         }
+    }
+}
+
+/// Its terms have the rows of the store, not those of the block.
+impl StoredTerms for MappedTermStore<'_> {
+    fn terms(&self) -> &TermStore {
+        self.terms
+    }
+
+    fn rows_max(&self) -> u32 {
+        self.rows_max
     }
 }
 

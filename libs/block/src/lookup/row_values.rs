@@ -169,7 +169,7 @@ fn visit_key(
 }
 
 /// Selects some rows from the lists of many terms.
-struct RowSelector<'a> {
+pub(crate) struct RowSelector<'a> {
     set: &'a RowSet,
     extent: Range<u32>,
     /// The same as plain bits, which are quicker to test.
@@ -177,11 +177,11 @@ struct RowSelector<'a> {
 }
 
 impl RowSelector<'_> {
-    fn new(set: &RowSet) -> RowSelector<'_> {
+    pub(crate) fn new(set: &RowSet) -> RowSelector<'_> {
         RowSelector { set, extent: set.extent(), bits: OnceCell::new() }
     }
 
-    fn visit(&self, rows: ValueRows<'_>, visit: impl FnOnce(ValueRows<'_>)) {
+    pub(crate) fn visit(&self, rows: ValueRows<'_>, visit: impl FnOnce(ValueRows<'_>)) {
         let bits = self.bits.get_or_init(|| RowBitmap::from(self.set));
         if let ValueRows::Bits(rows) = rows {
             return visit(ValueRows::Bits(&rows.intersection(bits)));

@@ -62,16 +62,10 @@ pub(crate) enum RecordKind {
     Scope,
 }
 
-/// Read access to an index. Rows and traces beyond the row limit are invisible.
-pub(crate) trait IndexSource {
-    fn row_limit(&self) -> u32;
-
+/// The keys and terms of an index, which a block has before the rest of it is written.
+pub(crate) trait TermSource {
     /// A key, if some row may have it.
     fn key(&self, scope: KeyScope, name: &[u8]) -> Option<KeyInfo>;
-
-    /// All keys with their scope and the number of rows that have them, which may count rows
-    /// beyond the limit.
-    fn visit_keys(&self, visit: &mut dyn FnMut(KeyScope, &str, u64));
 
     /// Visits the terms of a key that lie in the probe's range; all without a probe.
     fn visit_terms(
@@ -81,9 +75,6 @@ pub(crate) trait IndexSource {
         visit: &mut TermVisitor<'_>,
     ) -> Result<(), BlockError>;
 
-    /// Adds the rows of a term to `rows`.
-    fn add_rows(&self, address: &PostingsAddress, rows: &mut RowSet) -> Result<(), BlockError>;
-
     /// Calls `visit` with the rows of a term in the form in which the index stores them. For the
     /// many terms with few rows, building a set would cost more than visiting them.
     fn visit_rows(
@@ -92,21 +83,10 @@ pub(crate) trait IndexSource {
         visit: &mut dyn FnMut(ValueRows<'_>),
     ) -> Result<(), BlockError>;
 
-    /// Adds the rows that may have a rare string, which is one without a term. Returns whether the
-    /// result is exact.
-    fn add_rare_text(&self, key: u32, text: &[u8], rows: &mut RowSet) -> Result<bool, BlockError>;
-
-    /// The rows whose rare or long texts may match. `None` if any of them may.
-    fn lookup_texts(
-        &self,
-        key: u32,
-        pattern: &TextPattern,
-    ) -> Result<Option<LookupResult>, BlockError>;
-
     /// The rows that have rare texts.
     fn rare_text_rows(&self, key: u32) -> Result<RowSet, BlockError>;
 
-    /// Like [`IndexSource::rare_text_rows`], without building a set.
+    /// Like [`TermSource::rare_text_rows`], without building a set.
     fn visit_rare_text_rows(
         &self,
         key: u32,
@@ -121,6 +101,34 @@ pub(crate) trait IndexSource {
         type_code: u8,
         visit: &mut dyn FnMut(u32, u64),
     ) -> Result<(), BlockError>;
+
+    /// Visits what rollups need of the rare texts of a key. Returns false if the index lacks that.
+    fn visit_peer_texts(&self, _key: u32, _visit: &mut dyn FnMut(&str, &[u32])) -> bool {
+        false
+    }
+}
+
+/// Read access to an index. Rows and traces beyond the row limit are invisible.
+pub(crate) trait IndexSource: TermSource {
+    fn row_limit(&self) -> u32;
+
+    /// All keys with their scope and the number of rows that have them, which may count rows
+    /// beyond the limit.
+    fn visit_keys(&self, visit: &mut dyn FnMut(KeyScope, &str, u64));
+
+    /// Adds the rows of a term to `rows`.
+    fn add_rows(&self, address: &PostingsAddress, rows: &mut RowSet) -> Result<(), BlockError>;
+
+    /// Adds the rows that may have a rare string, which is one without a term. Returns whether the
+    /// result is exact.
+    fn add_rare_text(&self, key: u32, text: &[u8], rows: &mut RowSet) -> Result<bool, BlockError>;
+
+    /// The rows whose rare or long texts may match. `None` if any of them may.
+    fn lookup_texts(
+        &self,
+        key: u32,
+        pattern: &TextPattern,
+    ) -> Result<Option<LookupResult>, BlockError>;
 
     /// How many rows a term has.
     fn count_rows(&self, address: &PostingsAddress) -> u64;

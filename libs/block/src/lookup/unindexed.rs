@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 use clew_traceql::plan::{FieldCondition, Intrinsic, ScopedField};
 
 use super::probe::{ProbeValues, TermProbe};
-use super::source::IndexSource;
+use super::source::TermSource;
 use crate::error::BlockError;
 use crate::index::BlockSearcher;
 use crate::term::{KeyScope, code, intrinsic};

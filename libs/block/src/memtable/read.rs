@@ -17,18 +17,16 @@ use crate::error::BlockError;
 use crate::format::trace_table::TraceExtent;
 use crate::index::link_hash;
 use crate::lookup::any_field::lookup_any_field;
-use crate::lookup::probe::{ProbeValues, TermProbe};
 use crate::lookup::records::lookup_resources;
-use crate::lookup::source::{
-    IndexSource, IndexedTraceInfo, KeyInfo, PostingsAddress, RecordKind, TermRef, TermVisitor,
-};
+use crate::lookup::source::{IndexSource, IndexedTraceInfo, PostingsAddress, RecordKind};
+use crate::lookup::stored_terms::StoredTerms;
 use crate::lookup::tags::{self, TagName, TagValueSink, TagValuesEnd};
 use crate::lookup::{FILTERED_SHARE, duration_bounds, lookup};
 use crate::page::AttributeSelection;
 use crate::rowset::row_set::{LookupResult, RowSet, ValueRows};
 use crate::term::KeyScope;
 use crate::term::extract::visit_texts;
-use crate::term::store::KeyEntry;
+use crate::term::store::{KeyEntry, TermStore};
 use crate::text::TextPattern;
 
 impl SpanTable {
@@ -300,14 +298,6 @@ impl TableView<'_> {
         self.table
     }
 
-    /// In ascending order.
-    fn rows_of_rare_texts(&self, key: u32) -> Vec<u32> {
-        let Some(key) = self.table.terms.keys().get(key as usize) else { return Vec::new() };
-        let mut rows: Vec<u32> = key.rare_texts.below(self.rows_max).map(|(row, _)| row).collect();
-        rows.dedup();
-        rows
-    }
-
     /// Checks a hash match against the span's actual attribute values.
     fn has_text(&self, key: &KeyEntry, row: u32, text: &[u8]) -> Option<bool> {
         let span = self.table.span_bytes(row)?;
@@ -355,19 +345,19 @@ struct TraceAccumulator {
     has_duplicates: bool,
 }
 
+impl StoredTerms for TableView<'_> {
+    fn terms(&self) -> &TermStore {
+        &self.table.terms
+    }
+
+    fn rows_max(&self) -> u32 {
+        self.rows_max
+    }
+}
+
 impl IndexSource for TableView<'_> {
     fn row_limit(&self) -> u32 {
         self.rows_max
-    }
-
-    fn key(&self, scope: KeyScope, name: &[u8]) -> Option<KeyInfo> {
-        let handle = self.table.terms.find_key(scope, name)?;
-        let key = &self.table.terms.keys()[handle as usize];
-        (key.first_row < self.rows_max).then_some(KeyInfo {
-            handle,
-            repeated: key.repeated,
-            has_nesting: true,
-        })
     }
 
     fn visit_keys(&self, visit: &mut dyn FnMut(KeyScope, &str, u64)) {
@@ -380,54 +370,9 @@ impl IndexSource for TableView<'_> {
         }
     }
 
-    fn visit_terms(
-        &self,
-        key: u32,
-        probe: Option<&TermProbe>,
-        visit: &mut TermVisitor<'_>,
-    ) -> Result<(), BlockError> {
-        let terms = &self.table.terms;
-        if let Some(TermProbe { code, values: ProbeValues::One(value), .. }) = probe {
-            if let Some((address, _)) = terms.find_term(key, *code, value) {
-                let _ = visit(&TermRef {
-                    code: *code,
-                    value,
-                    address: PostingsAddress::Term(address),
-                })?;
-            }
-            return Ok(());
-        }
-        let Some(key) = terms.keys().get(key as usize) else { return Ok(()) };
-        for &ordinal in &key.terms {
-            let term = terms.term(ordinal);
-            let value = terms.value(term);
-            let is_selected = probe
-                .is_none_or(|probe| probe.code == term.code && probe.values.contains_value(value));
-            if is_selected {
-                let term =
-                    TermRef { code: term.code, value, address: PostingsAddress::Term(ordinal) };
-                if visit(&term)?.is_break() {
-                    break;
-                }
-            }
-        }
-        Ok(())
-    }
-
     fn add_rows(&self, address: &PostingsAddress, rows: &mut RowSet) -> Result<(), BlockError> {
         if let PostingsAddress::Term(term) = address {
             self.table.terms.term(*term).postings.add_to(rows, self.rows_max);
-        }
-        Ok(())
-    }
-
-    fn visit_rows(
-        &self,
-        address: &PostingsAddress,
-        visit: &mut dyn FnMut(ValueRows<'_>),
-    ) -> Result<(), BlockError> {
-        if let PostingsAddress::Term(term) = address {
-            self.table.terms.term(*term).postings.visit(self.rows_max, visit);
         }
         Ok(())
     }
@@ -471,32 +416,6 @@ impl IndexSource for TableView<'_> {
         let terms = &self.table.terms;
         let key = terms.keys().get(key as usize);
         Ok(key.and_then(|key| key.templates.as_ref()?.lookup((terms, key), self.rows_max, pattern)))
-    }
-
-    fn rare_text_rows(&self, key: u32) -> Result<RowSet, BlockError> {
-        Ok(RowSet::from_ascending(&self.rows_of_rare_texts(key)))
-    }
-
-    fn visit_rare_text_rows(
-        &self,
-        key: u32,
-        visit: &mut dyn FnMut(ValueRows<'_>),
-    ) -> Result<(), BlockError> {
-        visit(ValueRows::List(&self.rows_of_rare_texts(key)));
-        Ok(())
-    }
-
-    fn visit_rare_numbers(
-        &self,
-        key: u32,
-        type_code: u8,
-        visit: &mut dyn FnMut(u32, u64),
-    ) -> Result<(), BlockError> {
-        let key = self.table.terms.keys().get(key as usize);
-        if let Some(rare) = key.and_then(|key| key.rare_numbers(type_code)) {
-            rare.below(self.rows_max).for_each(|(row, value)| visit(row, value));
-        }
-        Ok(())
     }
 
     fn key_rows(&self, key: u32) -> Result<RowSet, BlockError> {

@@ -5,22 +5,18 @@ use bytes::Bytes;
 use clew_model::SpanId;
 use clew_model::trace::{ResourceRecord, ScopeRecord};
 use clew_rollup::{
-    AttributeColumns, Rollup, RollupBuilder, RollupField, RollupOptions, RollupParent,
-    RollupResource, RollupSelection, RollupSpan, RollupWriter, ServiceSet, SpanTraits, StringId,
+    Rollup, RollupBuilder, RollupOptions, RollupParent, RollupSelection, RollupWriter, ServiceSet,
 };
-use clew_traceql::Static;
 
 use super::errors::BlockErrors;
-use crate::columns::{ColumnChunk, ColumnRow, ParentLocation, UnpackedRows};
+use crate::columns::{ColumnChunk, ParentLocation, UnpackedRows};
 use crate::error::BlockError;
 use crate::format::records::RecordInterner;
 use crate::format::trace_table::TraceTableInput;
 use crate::index::MappedTermStore;
 use crate::page::PageEntry;
-use crate::term::store::{KeyEntry, TermStore};
-use crate::term::{
-    DecodedTerm, KeyScope, SENDER_WEIGHT, STRING_BYTES_MAX, code, decode, intrinsic,
-};
+use crate::rollup_columns::{RollupColumns, RollupRow, visit_rollup_values};
+use crate::term::KeyScope;
 
 /// At most this many cells are in memory, at a few hundred bytes each. If there are more, the
 /// services are counted in several passes.
@@ -71,14 +67,6 @@ pub(super) struct BlockRollupInput<'a> {
     pub(super) columns: &'a Bytes,
 }
 
-/// What rollups need of the rows, apart from their columns.
-struct RowValues {
-    /// By the ordinal of the resource.
-    resources: Vec<RollupResource>,
-    names: Vec<StringId>,
-    attributes: AttributeColumns,
-}
-
 #[derive(Default)]
 struct UnpackedPage {
     rows: UnpackedRows,
@@ -125,8 +113,9 @@ impl BlockRollupInput<'_> {
     /// Whether all values of a span attribute are terms. Of one with very many, the index only has
     /// hashes, and it would not make a useful dimension.
     fn has_terms_for(&self, attribute: &str) -> bool {
-        let mut keys =
-            self.stores.iter().filter_map(|store| find_key(store, KeyScope::Span, attribute));
+        let mut keys = self.stores.iter().filter_map(|MappedTermStore { terms, .. }| {
+            terms.keys().get(terms.find_key(KeyScope::Span, attribute.as_bytes())? as usize)
+        });
         keys.all(|key| {
             [&key.rare_texts, &key.rare_ints, &key.rare_floats]
                 .iter()
@@ -163,7 +152,7 @@ impl BlockRollupInput<'_> {
             usage.project(&selection);
         }
         let mut builder = RollupBuilder::new(selection).with_options(options.clone());
-        let rows = self.read_rows(&mut builder);
+        let rows = self.read_rows(&mut builder)?;
         let (mut sum, mut page, mut first_row) = (Rollup::default(), UnpackedPage::default(), 0);
         let (mut spans, mut ids) = (Vec::new(), Vec::new());
         for (ordinal, trace) in self.traces.iter().enumerate() {
@@ -174,7 +163,20 @@ impl BlockRollupInput<'_> {
                     self.unpack(row, &mut page)?;
                 }
                 let Some(columns) = page.rows.row(row) else { break };
-                spans.push(rows.span(&mut builder, row, &columns, trace.start, first_row));
+                let fields = RollupRow {
+                    resource: columns.resource,
+                    kind: columns.kind,
+                    status: columns.status,
+                    start: trace.start.saturating_add(columns.start_in_trace),
+                    nanos: columns.duration,
+                    bytes: columns.size,
+                    parent: match columns.parent {
+                        ParentLocation::Root => RollupParent::Root,
+                        ParentLocation::Elsewhere => RollupParent::Missing,
+                        ParentLocation::Row(at) => RollupParent::Span(at.wrapping_sub(first_row)),
+                    },
+                };
+                spans.extend(rows.span(row as usize, fields, &mut builder));
                 ids.push(SpanId(columns.span_id));
             }
             first_row += trace.spans;
@@ -211,149 +213,27 @@ impl BlockRollupInput<'_> {
         Ok(())
     }
 
-    fn read_rows(&self, builder: &mut RollupBuilder) -> RowValues {
-        let rows = self.traces.iter().map(|trace| trace.spans as usize).sum();
+    fn read_rows(&self, builder: &mut RollupBuilder) -> Result<RollupColumns, BlockError> {
+        let spans = self.traces.iter().map(|trace| trace.spans as usize).sum();
         let records = self.resources.entries().iter();
-        let resources = records.map(|entry| builder.resource(&entry.record.bytes)).collect();
-        let (mut names, mut attributes) =
-            (vec![builder.intern_text(""); rows], AttributeColumns::new(rows));
+        let resources = records.map(|entry| Some(builder.resource(&entry.record.bytes))).collect();
+        let mut columns = RollupColumns::new(spans, resources, builder);
         let fields = builder.fields();
         for store in self.stores {
-            let name_terms = store.terms.keys().get(intrinsic::NAME as usize).map(|key| &key.terms);
-            for term in name_terms.into_iter().flatten() {
-                if let Some(text) = term_text(store.terms, *term) {
-                    let name = builder.operation(text);
-                    term_rows(store, *term).for_each(|row| names[row] = name);
-                }
+            let span_of = |row| store.block_row(row).map(|row| row as usize);
+            for field in [None].into_iter().chain(fields.iter().map(Some)) {
+                // No rare text counts: a store keeps what peers need, and dimensions have none.
+                visit_rollup_values(store, field, None, &mut |value, rows| {
+                    columns.set(field, value, rows, span_of, builder);
+                })?;
             }
-            fields
-                .iter()
-                .for_each(|field| read_field(store, field, &names, builder, &mut attributes));
         }
         if builder.reads_traits() {
             for scope in self.scopes.entries() {
-                attributes.set_scope(
-                    &scope.record.bytes,
-                    scope.rows(u32::MAX).iter().map(|row| *row as usize),
-                );
+                let rows = scope.rows(u32::MAX).iter().map(|row| *row as usize);
+                columns.attributes.set_scope(&scope.record.bytes, rows);
             }
         }
-        RowValues { resources, names, attributes }
-    }
-}
-
-impl RowValues {
-    #[inline]
-    fn span(
-        &self,
-        builder: &mut RollupBuilder,
-        row: u32,
-        columns: &ColumnRow,
-        trace_start: u64,
-        first_row: u32,
-    ) -> RollupSpan {
-        let resource = self.resources[columns.resource as usize];
-        let mut span = RollupSpan {
-            service: resource.service,
-            name: self.names[row as usize],
-            kind: columns.kind,
-            status: columns.status,
-            start: trace_start.saturating_add(columns.start_in_trace),
-            nanos: columns.duration,
-            bytes: columns.size,
-            parent: match columns.parent {
-                ParentLocation::Root => RollupParent::Root,
-                ParentLocation::Elsewhere => RollupParent::Missing,
-                ParentLocation::Row(parent) => RollupParent::Span(parent.wrapping_sub(first_row)),
-            },
-            peer: None,
-            dimensions: None,
-            traits: SpanTraits::default(),
-        };
-        builder.complete_span(&mut span, resource, &self.attributes, row as usize);
-        span
-    }
-}
-
-fn find_key<'a>(store: &MappedTermStore<'a>, scope: KeyScope, name: &str) -> Option<&'a KeyEntry> {
-    store.terms.keys().get(store.terms.find_key(scope, name.as_bytes())? as usize)
-}
-
-fn read_field(
-    store: &MappedTermStore<'_>,
-    field: &RollupField,
-    names: &[StringId],
-    builder: &mut RollupBuilder,
-    attributes: &mut AttributeColumns,
-) {
-    let key = match &field.attribute {
-        Some(name) => find_key(store, KeyScope::Span, name),
-        None => find_key(store, KeyScope::Intrinsic, SENDER_WEIGHT),
-    };
-    let Some(key) = key else { return };
-    let is_fallback = key.peer_texts.is_some();
-    for (text, rows) in key.peer_texts.iter().flat_map(|texts| texts.below(store.rows_max)) {
-        let rows = rows.iter().filter_map(|row| store.block_row(*row)).map(|row| row as usize);
-        if rows.clone().any(|row| attributes.needs(field, row, names[row]))
-            && let Some(value) = builder.attribute_value(field, Some(&Static::string(text)))
-        {
-            rows.for_each(|row| attributes.set(field, row, value, builder));
-        }
-    }
-    for term in &key.terms {
-        if is_fallback
-            && !term_rows(store, *term).any(|row| attributes.needs(field, row, names[row]))
-        {
-            continue;
-        }
-        let entry = store.terms.term(*term);
-        let text = term_text(store.terms, *term).map(Static::string);
-        let value = text.or_else(|| scalar(entry.code, store.terms.value(entry)));
-        if let Some(value) = builder.attribute_value(field, value.as_ref()) {
-            term_rows(store, *term).for_each(|row| attributes.set(field, row, value, builder));
-        }
-    }
-    // A weight or a port may have so many values that they are not terms.
-    for (code, rare) in [(code::INT, &key.rare_ints), (code::FLOAT, &key.rare_floats)] {
-        for (row, number) in rare.rows.iter().zip(&rare.values) {
-            let row = store.block_row(*row).filter(|_| *row < store.rows_max);
-            if let Some(row) =
-                row.filter(|row| attributes.needs(field, *row as usize, names[*row as usize]))
-                && let Some(value) =
-                    builder.attribute_value(field, scalar(code, &number.to_be_bytes()).as_ref())
-            {
-                attributes.set(field, row as usize, value, builder);
-            }
-        }
-    }
-}
-
-/// The rows of the block that have a term.
-fn term_rows<'a>(store: &'a MappedTermStore<'_>, term: u32) -> impl Iterator<Item = usize> + 'a {
-    let rows = store.terms.term(term).postings.rows(store.rows_max);
-    (0..rows.len()).filter_map(move |at| store.block_row(rows[at])).map(|row| row as usize)
-}
-
-/// The value of a term, unless it is an element of an array.
-fn scalar(code: u8, bytes: &[u8]) -> Option<Static> {
-    match decode(code, bytes) {
-        Some(DecodedTerm::Value(value)) if code & code::ARRAY == 0 => Some(value),
-        _ => None,
-    }
-}
-
-/// The string of a term, or its beginning if it is long.
-fn term_text(store: &TermStore, term: u32) -> Option<&str> {
-    let entry = store.term(term);
-    let value = store.value(entry);
-    let text = match entry.code {
-        code::STRING => value,
-        code::LONG_STRING => value.get(..STRING_BYTES_MAX)?,
-        _ => return None,
-    };
-    match std::str::from_utf8(text) {
-        Ok(text) => Some(text),
-        // It was cut within a character.
-        Err(error) => std::str::from_utf8(&text[..error.valid_up_to()]).ok(),
+        Ok(columns)
     }
 }

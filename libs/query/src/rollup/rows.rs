@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
-use clew_block::{BlockError, RowColumns, RowSet, ValueRows};
+use clew_block::{BlockError, RollupColumns, RollupRow, RowColumns, RowSet};
 use clew_model::TraceId;
 use clew_model::otlp::view::status;
 use clew_model::semconv::{PeerRole, SERVICE_NAME};
 use clew_rollup::{
-    AttributeColumns, FamilySet, Rollup, RollupBuilder, RollupField, RollupParent, RollupResource,
-    RollupSelection, RollupSpan, SeriesFamily, ServiceSet, SpanTraits, StringId, TEXT_BYTES_MAX,
+    FamilySet, Rollup, RollupBuilder, RollupField, RollupParent, RollupSelection, RollupSpan,
+    SeriesFamily, ServiceSet, TEXT_BYTES_MAX,
 };
 use clew_traceql::plan::{AttributeScope, FieldCondition, Intrinsic, ScopedField, ValuePredicate};
 use clew_traceql::value::{SpanStatus, Static};
@@ -97,7 +97,7 @@ fn count_operations(
     let (mut counted, mut builder) = (RowSet::from_ascending(traces), plan.new_builder());
     let mut rows = reader.read(|index| service_rows(index, &plan.selection().services))?;
     rows.intersect(&reader.read(|index| covering_rows(index, traces)));
-    let values = RollupColumns::from_index(reader, rows, plan.selection(), &mut builder)?;
+    let values = SourceRows::from_index(reader, rows, plan.selection(), &mut builder)?;
     let (mut undecided, row_traces) = reader.read(|index| {
         let mut undecided = index.traces_with_rows(&values.unknown);
         undecided.union_with(&index.repeated().iter().copied().collect());
@@ -181,7 +181,7 @@ fn count(
 ) -> Result<IndexRollup, BlockError> {
     let (mut found, mut builder) = (IndexRollup::default(), plan.new_builder());
     let rows = reader.read(|index| covering_rows(index, traces));
-    let values = RollupColumns::from_index(reader, rows, plan.selection(), &mut builder)?;
+    let values = SourceRows::from_index(reader, rows, plan.selection(), &mut builder)?;
     let unknown = reader.read(|index| index.traces_with_rows(&values.unknown));
     let failed = match plan.counts_failures() {
         true => reader.read(|index| index.traces_with_rows(&values.failed_rows())),
@@ -223,8 +223,8 @@ fn count(
     Ok(found)
 }
 
-/// Columns for some rows. Each list has one entry per row.
-pub(super) struct RollupColumns {
+/// Some rows of a source. Each list has one entry per row.
+pub(super) struct SourceRows {
     /// In ascending order.
     rows: Vec<u32>,
     /// For every row of the source, its position in `rows`, or `u32::MAX`.
@@ -236,29 +236,24 @@ pub(super) struct RollupColumns {
     kinds: Vec<u32>,
     statuses: Vec<u32>,
     resources: Vec<u32>,
-    names: Vec<StringId>,
-    attributes: AttributeColumns,
-    /// Indexed by resource number.
-    services: Vec<Option<RollupResource>>,
-    /// Rows with a string that is too long for the index.
+    columns: RollupColumns,
+    /// Rows with a text that the index does not have.
     pub(super) unknown: RowSet,
 }
 
-impl RollupColumns {
+impl SourceRows {
     pub(super) fn from_index(
         reader: &impl IndexReader,
         set: RowSet,
         selection: &RollupSelection,
         builder: &mut RollupBuilder,
-    ) -> Result<RollupColumns, BlockError> {
+    ) -> Result<SourceRows, BlockError> {
         let rows = set.to_vec();
         let mut values = reader
             .read(|index| Self::read_fixed(index.columns().as_ref(), rows, selection, builder));
         if selection.names || !selection.is_span_local() {
-            reader.read(|index| {
-                let within = (set.len() < u64::from(index.row_count())).then_some(&set);
-                values.read_names(index.columns().as_ref(), within, builder)
-            })?;
+            let is_subset = set.len() < u64::from(reader.read(|index| index.row_count()));
+            values.read_field(reader, None, is_subset.then_some(&set), builder)?;
         }
         values.read_attributes(reader, &set, builder)?;
         Ok(values)
@@ -270,7 +265,7 @@ impl RollupColumns {
         rows: Vec<u32>,
         selection: &RollupSelection,
         builder: &mut RollupBuilder,
-    ) -> RollupColumns {
+    ) -> SourceRows {
         // A few rows need few of perhaps 10,000 resources.
         let (resources, mut services) =
             (columns.resources(&rows), vec![None; columns.resource_count() as usize]);
@@ -282,7 +277,7 @@ impl RollupColumns {
         }
         let mut positions = vec![u32::MAX; rows.last().map_or(0, |last| *last as usize + 1)];
         rows.iter().zip(0..).for_each(|(row, at)| positions[*row as usize] = at);
-        RollupColumns {
+        SourceRows {
             positions,
             starts: columns.starts(&rows),
             durations: columns.durations(&rows),
@@ -294,28 +289,27 @@ impl RollupColumns {
             kinds: columns.kinds(&rows),
             statuses: columns.statuses(&rows),
             resources,
-            names: vec![builder.intern_text(""); rows.len()],
-            attributes: AttributeColumns::new(rows.len()),
-            services,
+            columns: RollupColumns::new(rows.len(), services, builder),
             unknown: RowSet::new(),
             rows,
         }
     }
 
-    fn read_names(
+    /// Without a field, reads the names.
+    fn read_field(
         &mut self,
-        columns: &dyn RowColumns,
+        reader: &impl IndexReader,
+        field: Option<&RollupField>,
         within: Option<&RowSet>,
         builder: &mut RollupBuilder,
     ) -> Result<(), BlockError> {
-        let (positions, names) = (&self.positions, &mut self.names);
-        let field = ScopedField::Intrinsic(Intrinsic::Name);
-        self.unknown = columns.values(&field, within, &mut |value, having| {
-            if let Static::String(text) = value {
-                let name = builder.operation(text);
-                for_each_position(positions, having, |at| names[at] = name);
-            }
+        let span_of = |row| position_in(&self.positions, row);
+        let unknown = reader.read(|index| {
+            index.columns().rollup_values(field, within, &mut |value, rows| {
+                self.columns.set(field, value, rows, span_of, builder);
+            })
         })?;
+        self.unknown.union_with(&unknown);
         Ok(())
     }
 
@@ -325,7 +319,6 @@ impl RollupColumns {
         all: &RowSet,
         builder: &mut RollupBuilder,
     ) -> Result<(), BlockError> {
-        let (positions, attributes) = (&self.positions, &mut self.attributes);
         // Most roles are read for the same rows: those that can have a peer.
         let mut row_sets: Vec<(_, RowSet)> = Vec::new();
         for field in builder.fields() {
@@ -336,7 +329,7 @@ impl RollupColumns {
             if group.is_some() && row_sets.iter().all(|(known, _)| *known != group) {
                 let spans = self.rows.iter().zip(&self.kinds).enumerate();
                 let needed = spans.filter(|(at, (_, kind))| {
-                    field.applies_to(**kind) && attributes.needs(&field, *at, self.names[*at])
+                    field.applies_to(**kind) && self.columns.needs(&field, *at)
                 });
                 row_sets.push((
                     group,
@@ -345,19 +338,9 @@ impl RollupColumns {
             }
             let within =
                 row_sets.iter().find(|(known, _)| *known == group).map_or(all, |(_, rows)| rows);
-            if within.is_empty() {
-                continue;
+            if !within.is_empty() {
+                self.read_field(reader, Some(&field), Some(within), builder)?;
             }
-            let mut visit = |value: &Static, rows: ValueRows<'_>| {
-                if let Some(value) = builder.attribute_value(&field, Some(value)) {
-                    for_each_position(positions, rows, |at| {
-                        attributes.set(&field, at, value, builder)
-                    });
-                }
-            };
-            let unknown = reader
-                .read(|index| visit_field(index.columns().as_ref(), &field, within, &mut visit))?;
-            self.unknown.union_with(&unknown);
         }
         if let Some((_, with_peer)) =
             row_sets.first().filter(|(_, rows)| builder.reads_traits() && !rows.is_empty())
@@ -365,10 +348,9 @@ impl RollupColumns {
             reader.read(|index| {
                 index.columns().visit_scopes(&mut |scope, mut rows| {
                     rows.intersect(with_peer);
-                    attributes.set_scope(
-                        scope,
-                        rows.to_vec().into_iter().filter_map(|row| position_in(positions, row)),
-                    );
+                    let rows = rows.to_vec().into_iter();
+                    let spans = rows.filter_map(|row| position_in(&self.positions, row));
+                    self.columns.attributes.set_scope(scope, spans);
                 })
             })?;
         }
@@ -401,56 +383,19 @@ impl RollupColumns {
         at: usize,
         parent: RollupParent,
     ) -> Option<RollupSpan> {
-        let resource = (*self.services.get(*self.resources.get(at)? as usize)?)?;
-        let mut span = RollupSpan {
-            service: resource.service,
-            name: self.names[at],
+        let row = RollupRow {
+            resource: *self.resources.get(at)?,
             kind: u8::try_from(*self.kinds.get(at)?).ok()?,
             status: u8::try_from(*self.statuses.get(at)?).ok()?,
             start: self.starts[at],
             nanos: *self.durations.get(at)?,
             bytes: self.sizes.get(at).copied().unwrap_or(0),
             parent,
-            peer: None,
-            dimensions: None,
-            traits: SpanTraits::default(),
         };
-        builder.complete_span(&mut span, resource, &self.attributes, at);
-        Some(span)
+        self.columns.span(at, row, builder)
     }
-}
-
-/// Visits the values of a field, and returns the rows whose value is not in the index.
-fn visit_field(
-    columns: &dyn RowColumns,
-    field: &RollupField,
-    within: &RowSet,
-    visit: &mut dyn FnMut(&Static, ValueRows<'_>),
-) -> Result<RowSet, BlockError> {
-    let Some(name) = &field.attribute else {
-        if columns.has_sender_weights(None) {
-            columns.sender_weights(Some(within), visit)?;
-        }
-        return Ok(RowSet::new());
-    };
-    let attribute = ScopedField::Attribute(AttributeScope::Span, name.clone());
-    let mut unknown = columns.values(&attribute, Some(within), visit)?;
-    if field.names_peer() && !unknown.is_empty() {
-        unknown.subtract(&columns.rare_peer_texts(name, &mut |text, rows| {
-            visit(&Static::string(text), ValueRows::List(rows));
-        })?);
-    }
-    Ok(unknown)
 }
 
 fn position_in(positions: &[u32], row: u32) -> Option<usize> {
     positions.get(row as usize).filter(|at| **at != u32::MAX).map(|at| *at as usize)
-}
-
-fn for_each_position(positions: &[u32], having: ValueRows<'_>, mut visit: impl FnMut(usize)) {
-    having.for_each(|row| {
-        if let Some(at) = position_in(positions, row) {
-            visit(at);
-        }
-    });
 }

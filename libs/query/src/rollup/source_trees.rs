@@ -9,7 +9,7 @@ use clew_rollup::{
 };
 
 use super::plan::RollupPlan;
-use super::rows::RollupColumns;
+use super::rows::SourceRows;
 use super::spans::rollup_spans;
 use crate::eval::trace_view::{TraceView, span_values};
 use crate::select::{RowIndex, TraceRows};
@@ -49,7 +49,7 @@ pub(crate) fn find_span_trees(
     }
     let options = RollupOptions { replace_ids: false, ..options.clone() };
     let mut builder = RollupBuilder::new(RollupSelection::STORED).with_options(options);
-    let columns = RollupColumns::from_index(index, rows, &RollupSelection::STORED, &mut builder)?;
+    let columns = SourceRows::from_index(index, rows, &RollupSelection::STORED, &mut builder)?;
     let unknown = index.traces_with_rows(&columns.unknown);
     let (mut traces, mut undecided) = (Vec::new(), Vec::new());
     let may_be_part = index.has_zipkin_spans();
@@ -66,7 +66,7 @@ pub(crate) fn find_span_trees(
 
 /// `None` if the block is from a release that did not store the IDs of missing parents.
 fn linked_spans(
-    columns: &RollupColumns,
+    columns: &SourceRows,
     builder: &mut RollupBuilder,
     rows: &dyn TraceRows,
     may_be_part: bool,

@@ -517,14 +517,15 @@ fn a_block_is_corrected_by_the_rules_that_it_was_counted_with() {
             _ => None,
         }))
     };
-    let (mut table, long) = (SpanTable::new(7), "x".repeat(5_000));
+    // Of a key with so many values, the index of a block only has hashes.
+    let addresses = Vec::from_iter((0..1_100).map(|at| format!("broker-{at}")));
+    let mut table = SpanTable::new(7);
     for id in 1..=20 {
-        let address = if id == 2 { &long } else { "broker" };
-        let peer = [
-            ("messaging.system", "kafka"),
-            ("messaging.destination", "mail"),
-            ("server.address", address),
-        ];
+        let mut peer = vec![("messaging.system", "kafka"), ("messaging.destination", "mail")];
+        match id {
+            2 => peer.extend(addresses.iter().map(|address| ("server.address", address.as_str()))),
+            _ => peer.push(("net.peer.name", "broker")),
+        }
         table.push(&client(id, &peer)).unwrap();
     }
     // The span trees of these come from the index and from pages.

@@ -1,8 +1,8 @@
 //! Turns the attributes of spans and resources into peers and dimensions.
 //!
-//! A block writer, an index and a decoded trace each have their own way to read attributes. All of
-//! them fill [`AttributeColumns`] with the [fields](RollupBuilder::fields) that the builder lists,
-//! so a span counts the same wherever it comes from.
+//! An index and a decoded trace each have their own way to read attributes. Both fill
+//! [`AttributeColumns`] with the [fields](RollupBuilder::fields) that the builder lists, so a span
+//! counts the same wherever it comes from.
 
 use std::sync::Arc;
 
