@@ -164,7 +164,8 @@ impl EndpointScan<'_> {
         let starts = range.start.0..range.end.0.saturating_add(1);
         let period =
             SampledPeriod { is_baseline, is_served, starts, nanos_min: nanos_min.unwrap_or(0) };
-        let search = SearchRequest { query, range: Some(range), ..SearchRequest::default() };
+        let search =
+            SearchRequest { query: query.into(), range: Some(range), ..SearchRequest::default() };
         let (mut cursor, mut spans) = (reader.start_sample(&search, TRACES_MAX)?, 0);
         if stats.count >= FREQUENT_REQUESTS
             && !request.is_slowest

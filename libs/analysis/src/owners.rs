@@ -44,7 +44,7 @@ pub async fn find_owners(
         }
     }
     let any = SearchRequest {
-        query: format!("{{ {has_owner} }}"),
+        query: format!("{{ {has_owner} }}").into(),
         range: Some(time_range(earliest, minutes.end)),
         limit: 1,
         spans_per_spanset: 1,

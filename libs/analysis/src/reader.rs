@@ -21,6 +21,7 @@ use clew_rollup::{
     Minute, Rollup, RollupOptions, RollupSelection, ServiceSet, TailSampler, TailWeights,
 };
 use clew_runtime::{Clock, ServiceError, memory_budget};
+use clew_traceql::FieldExpr;
 use clew_usage::{RetentionPolicy, StoredTotals};
 use futures::future::{BoxFuture, try_join_all};
 
@@ -227,14 +228,14 @@ impl TenantReader<'_> {
         Box::pin(self.coordinator.metrics(self.tenants, request, &SeriesProgress::default())).await
     }
 
-    /// The number of stored spans that meet a TraceQL condition, and that rollups count in `grid`.
+    /// The number of stored spans that pass a filter, and that rollups count in `grid`.
     pub(crate) async fn count_spans(
         self,
-        condition: &str,
+        filter: FieldExpr,
         grid: StepGrid,
         missing: &mut MissingSources,
     ) -> Result<f64> {
-        let query = [SpanCountQuery { condition: condition.to_owned(), as_stored: true }];
+        let query = [SpanCountQuery { filter, as_stored: true }];
         let mut sum = 0.0;
         for tenant in self.tenants {
             let counted = self.coordinator.count_spans(tenant, &query, grid).await?;

@@ -35,7 +35,8 @@ impl ServiceCountQuery<'_> {
         fields.extend(environments.iter().map(String::as_str).chain([by]));
         let nanos = |minutes: u32| u64::from(minutes) * MINUTE_NANOS;
         let parameters = MetricsParams {
-            query: format!("{{ {condition} }} | count_over_time() by ({})", fields.join(", ")),
+            query: format!("{{ {condition} }} | count_over_time() by ({})", fields.join(", "))
+                .into(),
             start: Some(nanos(minutes.start)),
             end: Some(nanos(minutes.end).saturating_sub(1)),
             instant: true,

@@ -339,7 +339,8 @@ impl<'a> UsageScan<'a> {
     fn start_sample(&self, request: &SampleRequest) -> Result<ExportCursor> {
         let SampleRequest { query, nanos, traces_max, shard_share, .. } = request;
         let range = Some(TimeRange { start: UnixNanos(nanos.start), end: UnixNanos(nanos.end) });
-        let search = SearchRequest { query: query.clone(), range, ..SearchRequest::default() };
+        let search =
+            SearchRequest { query: query.as_str().into(), range, ..SearchRequest::default() };
         let cursor = self.reader.start_sample(&search, *traces_max)?.with_shard_share(*shard_share);
         Ok(if self.request.is_quick { cursor.with_blocks_max(QUICK_BLOCKS_MAX) } else { cursor })
     }

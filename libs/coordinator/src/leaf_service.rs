@@ -179,7 +179,8 @@ impl QueryContext {
             Question::TagNames(request) => scope.respond(&TagScan::new(request), deferred).await,
             Question::TagValues(request) => scope.respond(&TagScan::new(request), deferred).await,
             Question::Metrics(request) => {
-                scope.respond(&MetricsScan::new(self, request)?, deferred).await
+                let query = request.query.as_str().into();
+                scope.respond(&MetricsScan::new(self, query, request)?, deferred).await
             }
             Question::Rollup(request) => {
                 scope

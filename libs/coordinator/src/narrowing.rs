@@ -192,12 +192,12 @@ impl QueryScope<'_> {
     ) -> ReadResult<Option<SelectedTraces>> {
         let request = SearchRequest {
             tenant: self.snapshot.tenant.to_string(),
-            query: selector.query.clone(),
+            query: selector.query.text().to_owned(),
             limit: u32::try_from(limit).unwrap_or(u32::MAX),
             spans_per_spanset: 1,
             ..SearchRequest::default()
         };
-        let plan = SearchPlan::from_request(&request).map_err(to_service_error)?;
+        let plan = SearchPlan::new(&selector.query, &request).map_err(to_service_error)?;
         let query = SearchLeafQuery { request: &request, plan: &plan, deadline: None };
         let mut heads = self.snapshot.with_sources(Vec::new(), |_| true);
         if selector.reads_logs {

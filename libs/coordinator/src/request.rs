@@ -7,9 +7,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use clew_block::StepGrid;
 use clew_model::{TimeRange, TraceId, UnixNanos};
 use clew_proto::query::v1 as query;
-use clew_query::SearchPage;
+use clew_query::{SearchPage, SearchPlan};
+use clew_runtime::ServiceError;
+use clew_traceql::ParsedQuery;
 
 use crate::config::QueryConfig;
+use crate::error::to_service_error;
 
 /// The time that the steps of a grid cover.
 pub(crate) fn grid_range(grid: StepGrid) -> TimeRange {
@@ -27,7 +30,7 @@ pub(crate) const fn encode_range(range: TimeRange) -> query::Period {
 /// A search by query or by tags. With neither, it finds all traces.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct SearchRequest {
-    pub query: String,
+    pub query: ParsedQuery,
     pub tags: BTreeMap<String, String>,
     pub min_duration_nanos: u64,
     /// 0 for none.
@@ -47,6 +50,10 @@ pub struct SearchRequest {
 }
 
 impl SearchRequest {
+    pub(crate) fn plan(&self, config: &QueryConfig) -> Result<SearchPlan, ServiceError> {
+        SearchPlan::new(&self.query, &to_leaf_request(self, config)).map_err(to_service_error)
+    }
+
     /// The part of the range that earlier pages have not covered.
     pub fn remaining_range(&self) -> TimeRange {
         let range = self.range.unwrap_or(TimeRange::ALL);
@@ -151,7 +158,7 @@ pub(crate) fn to_leaf_request(
     let (start_unix_nanos, end_unix_nanos) = leaf_bounds(search.range);
     query::SearchRequest {
         tenant: String::new(),
-        query: search.query.clone(),
+        query: search.query.text().to_owned(),
         tags: search.tags.clone(),
         min_duration_nanos: search.min_duration_nanos,
         max_duration_nanos: search.max_duration_nanos,

@@ -8,11 +8,11 @@ use clew_model::trace::SpanRecord;
 use clew_model::{Trace, UnixNanos};
 use clew_proto::common::v1::AnyValue;
 use clew_proto::query::v1::SearchRequest;
-use clew_traceql::FieldRef;
 use clew_traceql::ast::{Pipeline, PipelineStage, QueryBody, SpansetExpr};
 use clew_traceql::eval::{EventLinkCursor, SpanValues};
 use clew_traceql::plan::Intrinsic;
 use clew_traceql::value::Static;
+use clew_traceql::{FieldRef, ParsedQuery};
 use prost::Message as _;
 
 use crate::eval::pipeline::DecodedTraceSpans;
@@ -53,19 +53,27 @@ impl ExportPlan {
     ///
     /// # Errors
     /// [`QueryError`] if the request is not a valid search in TraceQL.
-    pub fn new(request: &SearchRequest, whole_traces: bool) -> Result<ExportPlan, QueryError> {
-        let QueryBody::Search(pipeline) = clew_traceql::parse(&request.query)?.body else {
+    pub fn new(
+        query: &ParsedQuery,
+        request: &SearchRequest,
+        whole_traces: bool,
+    ) -> Result<ExportPlan, QueryError> {
+        let QueryBody::Search(pipeline) = &query.tree()?.body else {
             let reason = "an export has spans, but this is a metrics query";
             return Err(QueryError::bad_request("q", reason));
         };
         let mut selected = Vec::new();
-        collect_selected(&pipeline, &mut selected);
+        collect_selected(pipeline, &mut selected);
         if selected.len() > SELECTED_FIELDS_MAX {
             let reason = format!("an export can select at most {SELECTED_FIELDS_MAX} fields");
             return Err(QueryError::bad_request("q", reason));
         }
-        let search = SearchPlan::from_request(request)?.without_limit();
+        let search = SearchPlan::new(query, request)?.without_limit();
         Ok(ExportPlan { search, selected: selected.into(), whole_traces })
+    }
+
+    pub fn query(&self) -> &ParsedQuery {
+        self.search.query()
     }
 
     /// The same export with a split set.

@@ -12,7 +12,7 @@ use clew_proto::query::v1::SearchRequest;
 use clew_traceql::ast::{self, PipelineStage, Query, QueryBody, SpansetExpr};
 use clew_traceql::eval::{EventLinkCursor, Highlighter, SpanValues};
 use clew_traceql::plan::{Intrinsic, Prefilter, ScopedField, ValuePredicate};
-use clew_traceql::{CompareOp, FieldExpr, FieldRef, Static, referenced_fields};
+use clew_traceql::{CompareOp, FieldExpr, FieldRef, ParsedQuery, Static, referenced_fields};
 
 pub use self::id_search::{IndexedSearch, may_look_for_id};
 pub(crate) use self::legacy::TagMatcher;
@@ -49,6 +49,7 @@ pub struct SearchPlan(Arc<SearchPlanInner>);
 
 #[derive(Clone)]
 struct SearchPlanInner {
+    query: ParsedQuery,
     matcher: Arc<TraceMatcher>,
     shown: Arc<[ProjectedField]>,
     highlighter: Arc<Highlighter>,
@@ -63,13 +64,12 @@ struct SearchPlanInner {
 }
 
 impl SearchPlan {
-    /// Parses and compiles the request, including the split set.
+    /// Parses and compiles a request from another process.
     ///
     /// # Errors
     /// [`QueryError`] if the request is invalid or not supported.
     pub fn from_request(request: &SearchRequest) -> Result<SearchPlan, QueryError> {
-        let split = decode_ids(&request.split_ids)?.into_iter().collect();
-        SearchPlan::new(request, split)
+        SearchPlan::new(&request.query.as_str().into(), request)
     }
 
     /// A plan for testing single traces against a query.
@@ -77,13 +77,16 @@ impl SearchPlan {
     /// # Errors
     /// [`QueryError`] if the query is not a valid search.
     pub fn for_single_traces(query: &Query) -> Result<SearchPlan, QueryError> {
-        let query = query.to_string();
-        let request =
-            SearchRequest { query, limit: 1, spans_per_spanset: 1, ..SearchRequest::default() };
-        SearchPlan::from_request(&request)
+        let request = SearchRequest { limit: 1, spans_per_spanset: 1, ..SearchRequest::default() };
+        SearchPlan::new(&query.clone().into(), &request)
     }
 
-    fn new(request: &SearchRequest, split: SplitSet) -> Result<SearchPlan, QueryError> {
+    /// Compiles a request, including the split set. `query` stands for its text.
+    ///
+    /// # Errors
+    /// [`QueryError`] if the request is invalid or not supported.
+    pub fn new(query: &ParsedQuery, request: &SearchRequest) -> Result<SearchPlan, QueryError> {
+        let split: SplitSet = decode_ids(&request.split_ids)?.into_iter().collect();
         let limit = usize::try_from(request.limit).unwrap_or(usize::MAX);
         if limit == 0 {
             return Err(QueryError::bad_request("limit", "must be greater than zero"));
@@ -97,7 +100,7 @@ impl SearchPlan {
             return Err(QueryError::bad_request("maxDuration", "is less than minDuration"));
         }
         let page = request.page.as_ref().map(SearchPage::from_message).transpose()?;
-        let compiled = CompiledSearch::from_request(request)?;
+        let compiled = CompiledSearch::new(query, request)?;
         let sorts_spans = page.is_some_and(|page| page.order.sorts_spans());
         if sorts_spans
             && (matches!(compiled.matcher, TraceMatcher::Tags(_)) || request.spans_per_spanset == 0)
@@ -124,6 +127,7 @@ impl SearchPlan {
             ..compiled.selection
         };
         Ok(SearchPlan(Arc::new(SearchPlanInner {
+            query: query.clone(),
             empty: selection.conditions.iter().any(|c| matches!(c, Prefilter::None))
                 || selection.pipeline.as_ref().is_some_and(|pipeline| pipeline.is_never()),
             is_local: compiled.is_local
@@ -172,6 +176,10 @@ impl SearchPlan {
         let mut selection = TraceSelection::clone(&self.0.selection);
         selection.limit = usize::MAX;
         self.with_selection(selection)
+    }
+
+    pub fn query(&self) -> &ParsedQuery {
+        &self.0.query
     }
 
     /// Whether nothing can match, so that no source has to be read.
@@ -300,11 +308,11 @@ struct CompiledSearch {
 }
 
 impl CompiledSearch {
-    fn from_request(request: &SearchRequest) -> Result<CompiledSearch, QueryError> {
-        if !request.tags.is_empty() && !request.query.trim().is_empty() {
+    fn new(query: &ParsedQuery, request: &SearchRequest) -> Result<CompiledSearch, QueryError> {
+        if !request.tags.is_empty() && !query.is_blank() {
             return Err(QueryError::bad_request("search", "use either tags or a query, not both"));
         }
-        if request.query.trim().is_empty() {
+        if query.is_blank() {
             let rules = request.tags.iter().map(|(key, value)| TagMatcher::new(key, value));
             let rules = rules.collect::<Result<Vec<_>, _>>()?;
             let conditions: Vec<_> = rules.iter().map(TagMatcher::prefilter).collect();
@@ -323,20 +331,20 @@ impl CompiledSearch {
                 highlighter: Highlighter::default(),
             });
         }
-        let query = clew_traceql::parse(&request.query)?;
+        let query = query.tree()?;
         let QueryBody::Search(pipeline) = &query.body else {
             let message =
                 "this is a metrics query, which returns time series: use /api/metrics/query_range";
             return Err(QueryError::bad_request("q", message));
         };
-        let shown = shown_fields(&query, pipeline);
+        let shown = shown_fields(query, pipeline);
         let highlighter = Highlighter::new(collect_filters(pipeline));
         let is_local = as_single_filter(pipeline).is_some_and(is_local_filter);
         let pipeline = Arc::new(CompiledPipeline::new(pipeline));
         let selection = TraceSelection {
             builds_results: !pipeline.has_groups()
                 && shown.iter().all(|shown| is_span_level(&shown.field)),
-            logs: LogPlan::new(&query),
+            logs: LogPlan::new(query),
             ..TraceSelection::for_pipeline(Arc::clone(&pipeline), TimeRange::ALL)
         };
         let (matcher, fields) = (TraceMatcher::Pipeline(pipeline), Some(query.fields()));

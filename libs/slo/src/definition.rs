@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use clew_traceql::FieldExpr;
+
 use crate::indicator::RollupIndicator;
 use crate::selection::RequestFilter;
 
@@ -48,6 +50,12 @@ impl Slo {
     pub fn conditions(&self) -> [String; 2] {
         let total = self.total.condition();
         [format!("({total}) && ({})", self.good.condition()), total.to_owned()]
+    }
+
+    /// The same as trees.
+    pub fn filters(&self) -> [FieldExpr; 2] {
+        let total = &self.total.expr;
+        [FieldExpr::and([total.clone(), self.good.expr.clone()]), total.clone()]
     }
 
     /// The key of its record. It depends on the filters alone, so an SLO keeps its history if its

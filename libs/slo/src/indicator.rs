@@ -4,12 +4,12 @@
 mod tests;
 
 use clew_model::log_buckets::{integer_bounds, integer_bucket};
+use clew_model::semconv::SERVICE_NAME;
 use clew_rollup::{
     FamilySet, RollupFilter, RollupOptions, RollupSelection, RollupSeries, SeriesFamily,
     SeriesStats, ServiceSet, SpanClock, effective_threshold,
 };
-use clew_traceql::Static;
-use clew_traceql::conditions::SERVICE_FIELD;
+use clew_traceql::{AttributeScope, FieldExpr, FieldRef};
 
 use crate::counts::StepCounts;
 use crate::selection::RequestFilter;
@@ -41,11 +41,11 @@ impl RollupIndicator {
         self.total.services()
     }
 
-    /// A TraceQL condition for all spans of these [services](RollupIndicator::services).
-    pub fn services_condition(&self) -> String {
-        let ServiceSet::Named(names) = self.services() else { return "true".to_owned() };
-        let term = |name| format!("{SERVICE_FIELD} = {}", Static::String(name));
-        names.into_iter().map(term).collect::<Vec<_>>().join(" || ")
+    /// A filter for all spans of these [services](RollupIndicator::services).
+    pub fn services_filter(&self) -> FieldExpr {
+        let ServiceSet::Named(names) = self.services() else { return FieldExpr::TRUE };
+        let field = FieldRef::attribute(Some(AttributeScope::Resource), SERVICE_NAME);
+        FieldExpr::or(names.iter().map(|name| FieldExpr::equals(field.clone(), name)))
     }
 
     /// Adds the details that its filters need to a selection.

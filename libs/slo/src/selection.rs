@@ -13,7 +13,7 @@ use clew_traceql::{CompareOp, FieldExpr, FieldRef, Intrinsic, Static};
 #[derive(Debug, Clone)]
 pub struct RequestFilter {
     text: String,
-    expr: FieldExpr,
+    pub(crate) expr: FieldExpr,
 }
 
 impl PartialEq for RequestFilter {

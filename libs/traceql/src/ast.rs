@@ -307,6 +307,19 @@ pub enum MetricsFunction {
 }
 
 impl Query {
+    pub const fn new(body: QueryBody) -> Query {
+        Query { body, hints: Vec::new() }
+    }
+
+    /// `{ filter }`
+    pub fn filter(filter: FieldExpr) -> Query {
+        Query::new(QueryBody::Search(Pipeline::filter(filter)))
+    }
+
+    pub fn metrics(query: MetricsQuery) -> Query {
+        Query::new(QueryBody::Metrics(MetricsExpr::Query(Box::new(query))))
+    }
+
     /// The filter, if the query is nothing but `{ filter }`.
     pub fn as_filter(&self) -> Option<&FieldExpr> {
         match &self.body {
@@ -324,6 +337,14 @@ impl Query {
     }
 }
 
+impl MetricsQuery {
+    /// `{ filter } | function`
+    pub fn new(filter: FieldExpr, function: MetricsFunction) -> MetricsQuery {
+        let (pipeline, fallbacks) = (Pipeline::filter(filter), GroupFallbacks::default());
+        MetricsQuery { pipeline, function, by: Vec::new(), fallbacks }
+    }
+}
+
 impl Pipeline {
     pub fn filter(filter: FieldExpr) -> Pipeline {
         Pipeline { stages: vec![PipelineStage::Spanset(SpansetExpr::Filter(filter))] }
@@ -333,6 +354,17 @@ impl Pipeline {
 impl FieldExpr {
     /// The literal true: the filter `{}`.
     pub const TRUE: FieldExpr = FieldExpr::Literal(Static::Bool(true));
+
+    /// `field op value`
+    pub fn compare(field: FieldRef, op: CompareOp, value: Static) -> FieldExpr {
+        let (left, right) = (FieldExpr::Field(field), FieldExpr::Literal(value));
+        FieldExpr::Compare { op, left: Box::new(left), right: Box::new(right) }
+    }
+
+    /// `field = "text"`
+    pub fn equals(field: FieldRef, text: &str) -> FieldExpr {
+        FieldExpr::compare(field, CompareOp::Eq, Static::string(text))
+    }
 
     /// All of the terms, in normal form.
     pub fn and(terms: impl IntoIterator<Item = FieldExpr>) -> FieldExpr {

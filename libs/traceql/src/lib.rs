@@ -24,6 +24,7 @@ pub mod eval;
 mod field;
 mod lexer;
 mod normalize;
+mod parsed;
 mod parser;
 mod pattern;
 mod phrase;
@@ -39,6 +40,7 @@ pub use check::{COMPARE_TOP_MAX, GROUP_FIELDS_BUCKETED_MAX, GROUP_FIELDS_MAX};
 pub use error::{EvalError, ParseError};
 pub use eval::{SpanFilter, SpanValues};
 pub use field::{FieldRef, ValueType, WILDCARD};
+pub use parsed::ParsedQuery;
 pub use parser::{
     DEPTH_MAX, PATTERNS_MAX, QUERY_BYTES_MAX, parse, parse_field, parse_unchecked, parse_unfinished,
 };

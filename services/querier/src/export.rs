@@ -124,7 +124,7 @@ fn parse_request(
     let limits = api.limits.for_tenants(tenants);
     let now = api.deps.clock.now_unix();
     let mut search = parse_search(parameters, &limits, now)?;
-    if search.query.trim().is_empty() {
+    if search.query.is_blank() {
         return Err(ApiError::bad_request("q is missing: use {} to export all spans"));
     }
     // Unlike in a search, the end is excluded, so that adjacent ranges have no span in common.

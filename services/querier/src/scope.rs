@@ -5,7 +5,7 @@ use std::sync::Arc;
 use clew_api::ScopeQuery;
 use clew_rollup::{ServiceScope, TEXT_BYTES_MAX, truncate_text};
 use clew_traceql::ast::{MetricsExpr, Pipeline, PipelineStage, QueryBody, SpansetExpr};
-use clew_traceql::{FieldExpr, Query, tag_filter};
+use clew_traceql::{FieldExpr, ParsedQuery, Query, tag_filter};
 
 use crate::http::error::ApiError;
 
@@ -28,30 +28,32 @@ pub(crate) fn resolve_service(name: &str) -> String {
 
 /// Limits the spans that a query matches to a scope. The spans that they are related to, as `a` in
 /// `{ a } >> { b }`, may be outside of it.
-pub(crate) fn restrict_query(text: String, scope: &ScopeQuery) -> Result<String, ApiError> {
-    let Some(condition) = scope_filter(scope)? else { return Ok(text) };
-    let mut query = parse(&text)?;
+pub(crate) fn restrict_query(
+    query: ParsedQuery,
+    scope: &ScopeQuery,
+) -> Result<ParsedQuery, ApiError> {
+    let Some(condition) = scope_filter(scope)? else { return Ok(query) };
+    let mut query = valid_tree(&query)?.clone();
     match &mut query.body {
         QueryBody::Search(pipeline) => restrict_pipeline(pipeline, &condition),
         QueryBody::Metrics(expr) => restrict_metrics(expr, &condition),
     }
-    Ok(query.to_string())
+    Ok(query.into())
 }
 
 /// The same for the filter of a tag lookup, which may be empty or unfinished.
 pub(crate) fn restrict_tag_filter(text: String, scope: &ScopeQuery) -> Result<String, ApiError> {
     let Some(condition) = scope_filter(scope)? else { return Ok(text) };
-    Ok(format!("{{ {} }}", FieldExpr::and(tag_filter(&text).into_iter().chain([condition]))))
+    Ok(Query::filter(FieldExpr::and(tag_filter(&text).into_iter().chain([condition]))).to_string())
 }
 
-fn parse(text: &str) -> Result<Query, ApiError> {
-    clew_traceql::parse(text)
-        .map_err(|error| ApiError::bad_request(format!("invalid TraceQL query: {error}")))
+fn valid_tree(query: &ParsedQuery) -> Result<&Query, ApiError> {
+    query.tree().map_err(|error| ApiError::bad_request(format!("invalid TraceQL query: {error}")))
 }
 
 fn scope_filter(scope: &ScopeQuery) -> Result<Option<FieldExpr>, ApiError> {
     let Some(condition) = resolve_scope(scope)?.condition() else { return Ok(None) };
-    Ok(parse(&format!("{{ {condition} }}"))?.as_filter().cloned())
+    Ok(valid_tree(&format!("{{ {condition} }}").into())?.as_filter().cloned())
 }
 
 /// The condition applies before the first stage that groups or aggregates. It joins a filter if it can,
@@ -107,8 +109,12 @@ mod tests {
             ),
         ] {
             let expected = expected.replace("SCOPE", r#"resource.service.namespace = "a\"b""#);
-            let restricted = restrict_query(query.to_owned(), &scope).unwrap();
-            assert_eq!(parse(&restricted).unwrap(), parse(&expected).unwrap(), "{query}");
+            let restricted = restrict_query(query.into(), &scope).unwrap();
+            assert_eq!(
+                restricted.tree().unwrap(),
+                &clew_traceql::parse(&expected).unwrap(),
+                "{query}"
+            );
         }
     }
 }

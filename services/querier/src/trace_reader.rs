@@ -156,7 +156,7 @@ impl<'a> TraceReader<'a> {
     ) -> Result<PartialResult<Vec<TraceLocation>>, ApiError> {
         check_length(&search.query, &self.limits)?;
         let request = SearchRequest {
-            query: search.query.clone(),
+            query: search.query.as_str().into(),
             // Leaves read an end of 0 as no range at all.
             range: Some(TimeRange { end: search.range.end.max(UnixNanos(1)), ..search.range }),
             limit: search.limit,

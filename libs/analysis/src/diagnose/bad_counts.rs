@@ -104,7 +104,7 @@ async fn count_spans(
     let parameters = MetricsParams {
         query: format!(
             "{{ ({condition}){scope} }} | count_over_time() by ({SERVICE_FIELD}) with (exemplars = false)"
-        ),
+        ).into(),
         start: Some(start.max(end.saturating_sub(longest.unwrap_or(end)))),
         end: Some(end),
         step: Some(nanos(*step)),

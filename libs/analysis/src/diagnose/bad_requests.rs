@@ -224,7 +224,7 @@ async fn search(
     missing: &mut MissingSources,
 ) -> Result<Vec<TraceSearchMetadata>, ServiceError> {
     let request = SearchRequest {
-        query,
+        query: query.into(),
         range: Some(range),
         limit: TRACES_MAX,
         spans_per_spanset: 1,

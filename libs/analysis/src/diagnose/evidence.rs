@@ -191,7 +191,7 @@ impl PeriodSampler<'_> {
         };
         let search = |range| async move {
             let request = SearchRequest {
-                query: query.to_owned(),
+                query: query.into(),
                 range: Some(range),
                 limit: limit / count,
                 spans_per_spanset: 1,

@@ -161,7 +161,7 @@ impl<'a> TraceSampler<'a> {
                 .chain(&self.searched)
                 .copied()
                 .collect(),
-            query: self.query.to_owned(),
+            query: self.query.into(),
             range: Some(range),
             limit,
             spans_per_spanset: 1,

@@ -171,8 +171,13 @@ impl ErrorScan<'_> {
             return Ok(Vec::new());
         }
         let range = Some(time_range(minutes));
-        let search =
-            SearchRequest { query, range, limit, spans_per_spanset: 1, ..SearchRequest::default() };
+        let search = SearchRequest {
+            query: query.into(),
+            range,
+            limit,
+            spans_per_spanset: 1,
+            ..SearchRequest::default()
+        };
         let found = self.reader.search(&search).await?;
         self.missing.merge(found.missing);
         let traces = found.value.response.traces.iter();

@@ -20,6 +20,7 @@ use clew_rollup::{
     FamilySet, MINUTE_NANOS, Minute, RollupOptions, RollupSelection, RollupSeries, SeriesFamily,
 };
 use clew_runtime::ServiceError;
+use clew_traceql::{CompareOp, FieldExpr, FieldRef, Intrinsic, SpanStatus, Static};
 
 use super::filters::{SamplingStratum, stratum_filter, within_traces};
 use super::{ErrorScan, time_range};
@@ -59,7 +60,9 @@ impl ErrorScan<'_> {
             return Ok(false);
         };
         let counted: u64 = self.failed_spans_by_service(minutes).await?.values().sum();
-        let stored = self.reader.count_spans("status = error", grid, &mut self.missing).await?;
+        let status = FieldRef::intrinsic(Intrinsic::Status);
+        let failed = FieldExpr::compare(status, CompareOp::Eq, Static::Status(SpanStatus::Error));
+        let stored = self.reader.count_spans(failed, grid, &mut self.missing).await?;
         Ok(stored >= counted as f64)
     }
 
@@ -121,8 +124,11 @@ impl ErrorScan<'_> {
             stratum_filter(&stratum, &self.request.scope),
             self.request.query.as_deref(),
         );
-        let search =
-            SearchRequest { query, range: Some(time_range(minutes)), ..SearchRequest::default() };
+        let search = SearchRequest {
+            query: query.into(),
+            range: Some(time_range(minutes)),
+            ..SearchRequest::default()
+        };
         let mut cursor = self.reader.start_sample(&search, TRACES_MAX)?;
         let (mut one_in, mut is_complete) = (1, true);
         loop {

@@ -216,7 +216,8 @@ impl MessageCounter<'_> {
         }
         let kinds = any_of([CONSUMER_SPANS.to_owned(), sending_spans()]);
         let parameters = MetricsParams {
-            query: format!("{{ {condition} && {kinds} }} | {function} by ({})", by.join(", ")),
+            query: format!("{{ {condition} && {kinds} }} | {function} by ({})", by.join(", "))
+                .into(),
             start: Some(start_of(self.minutes.start).0),
             end: Some(start_of(self.minutes.end).0.saturating_sub(1)),
             instant: true,

@@ -220,7 +220,7 @@ async fn search(
     exemplars_only: bool,
 ) -> Result<Vec<TraceSearchMetadata>, ServiceError> {
     let request = SearchRequest {
-        query,
+        query: query.into(),
         range: Some(time_range(minutes.start, minutes.end.max(minutes.start + 1))),
         limit: TRACES,
         spans_per_spanset: 1,

@@ -15,6 +15,7 @@ use clew_proto::metastore::v1::compaction_service_client::CompactionServiceClien
 use clew_proto::metastore::v1::{DeletionRecord, DeletionsRequest};
 use clew_proto::shard::v1::FlushRequest;
 use clew_runtime::ServiceError;
+use clew_traceql::Query;
 use futures::future::{BoxFuture, join_all};
 
 use crate::coordinator::QueryCoordinator;
@@ -130,8 +131,8 @@ impl QueryCoordinator {
         ids: &[TraceId],
         is_any_stored: bool,
     ) -> Result<Vec<u64>, ServiceError> {
-        let query = request.search.as_ref().and_then(|it| clew_traceql::parse(&it.query).ok());
-        let deleted = DeletedTraces::new(ids, is_any_stored, query);
+        let query = request.search.as_ref().and_then(|it| it.query.tree().ok());
+        let deleted = DeletedTraces::new(ids, is_any_stored, query.cloned());
         let (concerned, mut spared) =
             self.divide_texts(tenant, |texts| deleted.concern(texts)).await?;
         // Without any trace, texts may still quote one that has expired, or was sampled away.
@@ -142,7 +143,7 @@ impl QueryCoordinator {
             spared.clear();
         }
         self.flush_heads(tenant).await?;
-        let query = request.search.as_ref().map(|it| mask_values(&it.query)).unwrap_or_default();
+        let query = query.map(mask_values).unwrap_or_default();
         let mut deletions = Vec::new();
         for part in ids.chunks(DELETION_TRACES_MAX).chain(ids.is_empty().then_some(ids)) {
             let command = DeleteTraces {
@@ -260,9 +261,9 @@ impl QueryCoordinator {
 
 /// The query for the record of a deletion, with `?` for each string and number. These are often the
 /// very data that is to be deleted, and the catalog would keep them in its log and its backups.
-fn mask_values(query: &str) -> String {
+fn mask_values(query: &Query) -> String {
     // Printing drops comments, and puts all strings in double quotes.
-    let printed = clew_traceql::parse(query).map(|query| query.to_string()).unwrap_or_default();
+    let printed = query.to_string();
     let is_in_word = |character: &char| character.is_alphanumeric() || "._".contains(*character);
     let (mut masked, mut rest) = (String::new(), printed.chars().peekable());
     while let Some(character) = rest.next() {
@@ -297,7 +298,7 @@ mod tests {
             ("{ span.latitude > 48.137 }", "{ span.latitude > ? }"),
             ("{ status = error }", "{ status = error }"),
         ] {
-            assert_eq!(mask_values(query), masked);
+            assert_eq!(mask_values(&clew_traceql::parse(query).unwrap()), masked);
         }
     }
 }

@@ -11,13 +11,13 @@ use clew_traceql::conditions::{
     ANY_PORT, NAMESPACE_FIELD, SERVICE_FIELD, all_of, any_of, equals, escape_regex, peer_fields,
     url_has_host,
 };
-use clew_traceql::{FieldRef, Static};
+use clew_traceql::{FieldRef, ParsedQuery, Static};
 
 /// What [`clew_rollup::stored_pattern`] replaces with `*`, and `*` itself, as a regular expression.
 const ID_PATTERN: &str = r"(?:\*|[0-9]+|(?:[A-Za-z-]*[0-9]){4}[0-9A-Za-z-]*|[0-9A-Fa-f-]{8,})";
 
 /// A TraceQL query for the spans that can bring a name into a rollup.
-pub(super) fn query_for_name(name: &str, options: &RollupOptions) -> String {
+pub(super) fn query_for_name(name: &str, options: &RollupOptions) -> ParsedQuery {
     let text = DeletedNames::truncate_name(name);
     // Rollups truncate a longer name before the first character that does not fit completely.
     let rest = match TEXT_BYTES_MAX - text.len() {
@@ -39,7 +39,7 @@ pub(super) fn query_for_name(name: &str, options: &RollupOptions) -> String {
     conditions.extend(
         dimensions.map(|key| name.is_value_of(&FieldRef::attribute(None, key).to_string())),
     );
-    format!("{{ {} }}", any_of(conditions))
+    format!("{{ {} }}", any_of(conditions)).into()
 }
 
 fn matches(field: &str, pattern: &str) -> String {
@@ -219,8 +219,8 @@ mod tests {
         ];
         let traces = cases.map(|(_, name, kind, attributes)| failed_span(name, kind, attributes));
         for (own, (name, ..)) in cases.iter().enumerate() {
-            let query = clew_traceql::parse(&query_for_name(name, &options)).unwrap();
-            let plan = SearchPlan::for_single_traces(&query).unwrap();
+            let query = query_for_name(name, &options);
+            let plan = SearchPlan::for_single_traces(query.tree().unwrap()).unwrap();
             let names = DeletedNames::from_iter([DeletedNames::hash_name(name)]);
             for (at, trace) in traces.iter().enumerate() {
                 let mut builder =

@@ -5,18 +5,18 @@ use std::collections::BTreeSet;
 
 use async_trait::async_trait;
 use clew_model::{TenantId, TimeRange, TraceId};
-use clew_query::{SearchPage, SearchPlan};
+use clew_query::SearchPage;
 use clew_runtime::ServiceError;
 
 use super::deletion::BATCH_TRACES;
 use crate::coordinator::QueryCoordinator;
-use crate::error::{ReadResult, to_service_error};
+use crate::error::ReadResult;
 use crate::fanout::leaf_query::{FetchDetail, FetchLeafQuery, SplitIdsLeafQuery};
 use crate::fanout::scope::QueryScope;
 use crate::partial::missing::{MissingSources, require_complete};
 use crate::progress::SearchProgress;
 use crate::queries::search::SearchRead;
-use crate::request::{SearchRequest, to_leaf_request};
+use crate::request::SearchRequest;
 use crate::run::SnapshotRead;
 use crate::snapshot::selection::ShardSelection;
 use crate::snapshot::tenant::TenantSnapshot;
@@ -72,8 +72,7 @@ impl SnapshotRead for OrphanLogSearch<'_> {
                 page: Some(page),
                 ..self.search.clone()
             };
-            let request = to_leaf_request(search, &coordinator.context.config.query);
-            let plan = &SearchPlan::from_request(&request).map_err(to_service_error)?;
+            let plan = &search.plan(&coordinator.context.config.query)?;
             if plan.is_empty() {
                 break;
             }

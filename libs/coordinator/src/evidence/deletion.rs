@@ -12,7 +12,7 @@ use super::REFUSED;
 use super::quotes::DeletedValues;
 use crate::coordinator::QueryCoordinator;
 use crate::error::to_service_error;
-use crate::request::{SearchRequest, to_leaf_request};
+use crate::request::SearchRequest;
 
 /// Maximum number of copies that are read at the same time, and their size.
 const READS_AT_ONCE: u64 = 32;
@@ -35,9 +35,7 @@ impl QueryCoordinator {
         let mut plans = Vec::new();
         for search in searches {
             let search = SearchRequest { limit: 1, spans_per_spanset: 1, ..search.clone() };
-            let plan =
-                SearchPlan::from_request(&to_leaf_request(&search, &self.context.config.query));
-            plans.push(plan.map_err(to_service_error)?);
+            plans.push(search.plan(&self.context.config.query)?);
         }
         plans.retain(|plan| !plan.is_empty());
         let evidence = self.evidence(tenant).await?;

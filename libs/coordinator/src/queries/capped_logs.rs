@@ -3,8 +3,8 @@
 use async_trait::async_trait;
 use clew_model::logs::DROPPED_MARK;
 use clew_model::{TenantId, TimeRange};
-use clew_traceql::ast::{Pipeline, PipelineStage, QueryBody, SpansetExpr};
-use clew_traceql::{FieldExpr, FieldRef, Query, Static};
+use clew_traceql::ast::{Pipeline, PipelineStage, QueryBody, SpansetExpr, SpansetOp};
+use clew_traceql::{FieldExpr, FieldRef, Intrinsic, ParsedQuery, Query};
 use futures::future::BoxFuture;
 
 use super::search::{SearchResult, SearchTimeLimit};
@@ -31,7 +31,7 @@ impl QueryCoordinator {
         Box::pin(async move {
             let found = &result.value.response.traces;
             let has_room = found.len() < search.limit as usize;
-            let query = clew_traceql::parse(&search.query).ok().filter(Query::reads_events);
+            let query = search.query.tree().ok().filter(|query| query.reads_events());
             let is_due = has_room && result.value.searched_after.is_none();
             let Some(query) = query.filter(|_| is_due) else { return };
             let QueryBody::Search(pipeline) = &query.body else { return };
@@ -49,7 +49,7 @@ impl QueryCoordinator {
         metrics: &MetricsRequest,
         missing: &mut MissingSources,
     ) {
-        let whole = Query { body: QueryBody::Metrics(metrics.expr.clone()), hints: Vec::new() };
+        let whole = Query::new(QueryBody::Metrics(metrics.expr.clone()));
         for query in metrics.expr.queries().into_iter().filter(|_| whole.reads_events()) {
             let capped = SearchRequest {
                 query: query_for_capped(&query.pipeline),
@@ -93,18 +93,21 @@ impl QueryCoordinator {
 
 /// A query for the capped traces that could match `pipeline`. Of a single filter, the conditions that do
 /// not depend on records stay.
-fn query_for_capped(pipeline: &Pipeline) -> String {
-    let capped = format!("{{ event:name = {} }}", Static::string(DROPPED_MARK));
-    let Some(PipelineStage::Spanset(SpansetExpr::Filter(FieldExpr::And(terms)))) =
+fn query_for_capped(pipeline: &Pipeline) -> ParsedQuery {
+    let mark = FieldExpr::equals(FieldRef::intrinsic(Intrinsic::EventName), DROPPED_MARK);
+    let mut spansets = SpansetExpr::Filter(mark);
+    if let Some(PipelineStage::Spanset(SpansetExpr::Filter(FieldExpr::And(terms)))) =
         pipeline.stages.first()
-    else {
-        return capped;
-    };
-    let on_spans = terms.iter().filter(|term| !term.fields().iter().any(FieldRef::is_event));
-    match Vec::from_iter(on_spans.cloned()) {
-        terms if terms.is_empty() => capped,
-        terms => format!("{capped} && {{ {} }}", FieldExpr::and(terms)),
+    {
+        let on_spans = terms.iter().filter(|term| !term.fields().iter().any(FieldRef::is_event));
+        let on_spans = FieldExpr::and(on_spans.cloned());
+        if on_spans != FieldExpr::TRUE {
+            let (left, right) = (Box::new(spansets), Box::new(SpansetExpr::Filter(on_spans)));
+            spansets = SpansetExpr::Binary { op: SpansetOp::And, left, right };
+        }
     }
+    Query::new(QueryBody::Search(Pipeline { stages: vec![PipelineStage::Spanset(spansets)] }))
+        .into()
 }
 
 /// Whether a trace in the range may have log records.
@@ -132,7 +135,7 @@ mod tests {
     #[test]
     fn only_conditions_on_spans_narrow_the_capped_traces() {
         let capped = |query| match clew_traceql::parse(query).unwrap().body {
-            QueryBody::Search(pipeline) => query_for_capped(&pipeline),
+            QueryBody::Search(pipeline) => query_for_capped(&pipeline).text().to_owned(),
             other => panic!("{other:?}"),
         };
         let all = r#"{ event:name = "clew.dropped_logs" }"#;

@@ -61,7 +61,7 @@ impl QueryCoordinator {
             let by: String =
                 attributes.clone().map(|name| format!(", {}", unscoped_attribute(name))).collect();
             let request = MetricsParams {
-                query: format!("{{}} | max_over_time(duration) by ({OPERATION}{by})"),
+                query: format!("{{}} | max_over_time(duration) by ({OPERATION}{by})").into(),
                 start: Some(start),
                 end: Some(start + MINUTE_NANOS),
                 step: Some(MINUTE_NANOS),

@@ -138,7 +138,8 @@ impl QueryCoordinator {
     ) -> Result<ExportCursor, ServiceError> {
         let request = to_leaf_request(search, &self.context.config.query);
         Ok(ExportCursor {
-            plan: ExportPlan::new(&request, whole_traces).map_err(to_service_error)?,
+            plan: ExportPlan::new(&search.query, &request, whole_traces)
+                .map_err(to_service_error)?,
             request,
             range: search.range.unwrap_or(TimeRange::ALL),
             tenants: tenants.iter().cloned().collect(),

@@ -78,7 +78,7 @@ impl<'a, E: Clone + Send + Sync + 'static> MessageSampler<'a, E> {
     ) -> Result<Vec<bool>, ServiceError> {
         let (coordinator, tenants) = (self.coordinator, self.tenants);
         let requests = Vec::from_iter(searches.iter().map(|search| SearchRequest {
-            query: format!("{{ {} }}", search.condition),
+            query: format!("{{ {} }}", search.condition).into(),
             range: Some(search.range),
             limit: search.traces,
             spans_per_spanset: 1,

@@ -19,8 +19,9 @@ use clew_query::{PartialMetrics, RollupEstimator, ValueSelector};
 use clew_rollup::{FamilySet, LONG_SPAN_NANOS, RollupOptions, SeriesFamily};
 use clew_runtime::ServiceError;
 use clew_runtime::memory_budget::{self, MemoryReservation};
-use clew_traceql::ast::{MetricsExpr, MetricsQuery, Query, QueryBody};
+use clew_traceql::ast::{MetricsFunction, MetricsQuery, Query};
 use clew_traceql::series::StepSeries;
+use clew_traceql::{CompareOp, FieldExpr, FieldRef, Intrinsic, ParsedQuery, Static};
 use futures::future::BoxFuture;
 
 use self::scan::{MetricsScan, MetricsSum, with_grid};
@@ -57,8 +58,7 @@ pub struct MetricsOutput {
 /// Which spans to [count](QueryCoordinator::count_spans).
 #[derive(Debug, Clone)]
 pub struct SpanCountQuery {
-    /// A TraceQL span filter without its braces.
-    pub condition: String,
+    pub filter: FieldExpr,
     /// Whether every span counts once, regardless of its sample weight.
     pub as_stored: bool,
 }
@@ -180,7 +180,7 @@ async fn count_stored(
     if scope.snapshot.head_sums.is_some() {
         return Err(ReadError::Restart);
     }
-    let selectors = ValueSelector::all_of(&scan.request.query);
+    let selectors = ValueSelector::all_of(&scan.query);
     let location = match scan.plan.uses_rollups() {
         true => MatchLocation::Anywhere,
         false => Box::pin(scope.locate_matches(&selectors, ThinnedBlocks::Reported)).await?,
@@ -227,23 +227,27 @@ impl QueryCoordinator {
         grid: StepGrid,
     ) -> BoxFuture<'a, Result<PartialResult<Vec<Vec<f64>>>, ServiceError>> {
         Box::pin(async move {
-            let duration = |op: &str| format!(" && duration {op} {LONG_SPAN_NANOS}ns");
+            let duration = |op| {
+                let long = Static::Duration(LONG_SPAN_NANOS.cast_signed());
+                FieldExpr::compare(FieldRef::intrinsic(Intrinsic::Duration), op, long)
+            };
             let classes =
                 match self.context.router.feature_level() >= FeatureLevel::PARTITIONED_ROLLUPS {
-                    true => vec![(duration("<="), false), (duration(">"), true)],
-                    false => vec![(String::new(), false)],
+                    true => vec![(duration(CompareOp::Le), false), (duration(CompareOp::Gt), true)],
+                    false => vec![(FieldExpr::TRUE, false)],
                 };
             let mut parts = Vec::new();
-            for SpanCountQuery { condition, as_stored } in queries {
+            for SpanCountQuery { filter, as_stored } in queries {
                 for (class, by_end) in &classes {
+                    let filter = FieldExpr::and([filter.clone(), class.clone()]);
+                    let count = MetricsQuery::new(filter, MetricsFunction::CountOverTime);
                     let request = query::MetricsRequest {
-                        query: format!("{{ ({condition}){class} }} | count_over_time()"),
                         series_max: 1,
                         as_stored: *as_stored,
                         by_end: *by_end,
                         ..Default::default()
                     };
-                    parts.push(self.compile_subquery(request, grid)?);
+                    parts.push(self.compile_subquery(count, request, grid)?);
                 }
             }
             let read = MetricsRead {
@@ -273,29 +277,32 @@ impl QueryCoordinator {
         query: &MetricsQuery,
         metrics: &MetricsRequest,
     ) -> Result<MetricsScan<'static>, ServiceError> {
-        let expr = MetricsExpr::Query(Box::new(query.clone()));
         let request = query::MetricsRequest {
-            query: Query { body: QueryBody::Metrics(expr), hints: Vec::new() }.to_string(),
             exemplars: metrics.exemplars,
             series_max: metrics.series_max,
             as_stored: metrics.as_stored,
             without_rollups: metrics.without_rollups,
             ..query::MetricsRequest::default()
         };
-        self.compile_subquery(request, metrics.grid)
+        self.compile_subquery(query.clone(), request, metrics.grid)
     }
 
     fn compile_subquery(
         &self,
+        subquery: MetricsQuery,
         request: query::MetricsRequest,
         grid: StepGrid,
     ) -> Result<MetricsScan<'static>, ServiceError> {
         let weight_attribute = self.context.config.query.weight_attribute.clone();
         let split_by_result =
             self.context.router.feature_level() >= FeatureLevel::SPLIT_TRACES_BY_RESULT;
-        MetricsScan::new(
-            &self.context,
-            query::MetricsRequest { weight_attribute, split_by_result, ..with_grid(request, grid) },
-        )
+        let parsed = ParsedQuery::from(Query::metrics(subquery));
+        let request = query::MetricsRequest {
+            query: parsed.text().to_owned(),
+            weight_attribute,
+            split_by_result,
+            ..with_grid(request, grid)
+        };
+        MetricsScan::new(&self.context, parsed, request)
     }
 }

@@ -23,7 +23,7 @@ use self::slices::SlicedSearch;
 pub use self::time_limit::SearchTimeLimit;
 use crate::coordinator::QueryCoordinator;
 use crate::cost::{StepCost, StepCosts};
-use crate::error::{ReadResult, to_service_error};
+use crate::error::ReadResult;
 use crate::fanout::resumable::ResumableScope;
 use crate::fanout::scope::QueryScope;
 use crate::fanout::slow_blocks::SlowBlocks;
@@ -140,8 +140,7 @@ impl QueryCoordinator {
         time_limit: Option<&'a SearchTimeLimit>,
     ) -> BoxFuture<'a, Result<PartialResult<SearchResult>, ServiceError>> {
         Box::pin(async move {
-            let request = to_leaf_request(search, &self.context.config.query);
-            let plan = &SearchPlan::from_request(&request).map_err(to_service_error)?;
+            let plan = &search.plan(&self.context.config.query)?;
             if plan.is_empty() {
                 let response = tempopb::SearchResponse {
                     metrics: Some(tempopb::SearchMetrics::default()),

@@ -7,8 +7,8 @@ use clew_model::time::SECOND_NANOS;
 use clew_model::{ErrorKind, TimeRange, UnixNanos};
 use clew_runtime::ServiceError;
 use clew_runtime::units::HumanDuration;
-use clew_traceql::Static;
 use clew_traceql::ast::{MetricsExpr, MetricsFunction, Query, QueryBody};
+use clew_traceql::{ParsedQuery, Static};
 
 use crate::config::QueryConfig;
 use crate::error::{TenantLimit, invalid_request};
@@ -114,7 +114,7 @@ impl MetricsRequest {
 /// A metrics query that has not been checked yet.
 #[derive(Debug, Default)]
 pub struct MetricsParams {
-    pub query: String,
+    pub query: ParsedQuery,
     /// In nanoseconds since 1970, like `end`. The default is an hour before `end`.
     pub start: Option<u64>,
     /// The default is now.
@@ -139,7 +139,7 @@ impl MetricsParams {
         limits: &QueryConfig,
         now: UnixNanos,
     ) -> Result<MetricsRequest, ServiceError> {
-        let query = parse_query(&self.query, limits)?;
+        let query = valid_tree(&self.query, limits)?;
         let end = self.end.unwrap_or(now.0);
         let start = self.start.unwrap_or(end.saturating_sub(DEFAULT_RANGE));
         check_range(start, end, limits)?;
@@ -166,14 +166,14 @@ impl MetricsParams {
             _ => self.exemplars,
         };
         let as_stored = query.hint("extrapolate") == Some(&Static::Bool(false));
-        let sampling = MetricsSampling::from_hints(&query);
-        let QueryBody::Metrics(expr) = query.body else {
+        let sampling = MetricsSampling::from_hints(query);
+        let QueryBody::Metrics(expr) = &query.body else {
             return Err(invalid_request(
                 "invalid q: expected a metrics query, with a function such as rate()",
             ));
         };
         Ok(MetricsRequest {
-            expr,
+            expr: expr.clone(),
             grid,
             window: step,
             exemplars: exemplars.min(EXEMPLARS_MAX),
@@ -186,13 +186,12 @@ impl MetricsParams {
     }
 }
 
-fn parse_query(text: &str, limits: &QueryConfig) -> Result<Query, ServiceError> {
-    check_length(text, limits)?;
-    if text.trim().is_empty() {
+fn valid_tree<'a>(query: &'a ParsedQuery, limits: &QueryConfig) -> Result<&'a Query, ServiceError> {
+    check_length(query.text(), limits)?;
+    if query.is_blank() {
         return Err(invalid_request("invalid q: expected a metrics query such as {} | rate()"));
     }
-    clew_traceql::parse(text)
-        .map_err(|error| invalid_request(format!("invalid TraceQL query: {error}")))
+    query.tree().map_err(|error| invalid_request(format!("invalid TraceQL query: {error}")))
 }
 
 /// Checks that a range is not empty, and not longer than `limits` allow.

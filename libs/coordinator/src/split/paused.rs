@@ -11,6 +11,7 @@ use clew_model::time::{HOUR_NANOS, MINUTE_NANOS};
 use clew_model::{TimeRange, TraceId, UnixNanos};
 use clew_proto::query::v1::{FoundTrace, SearchRequest, SplitTraceExtent};
 use clew_query::{SearchPlan, SplitSet, ValueSelector};
+use clew_traceql::{CompareOp, FieldExpr, FieldRef, Intrinsic, ParsedQuery, Query, Static};
 
 use super::detached::ExtentsLeafQuery;
 use crate::cost::StepCost;
@@ -200,16 +201,22 @@ impl QueryScope<'_> {
         if !reads_logs || !self.snapshot.has_logs_outside(near) {
             return Ok(PausedTraces::default());
         }
+        let is_long = FieldExpr::compare(
+            FieldRef::intrinsic(Intrinsic::Duration),
+            CompareOp::Gt,
+            Static::Duration(i64::try_from(horizon).unwrap_or(i64::MAX)),
+        );
+        let long = ParsedQuery::from(Query::filter(is_long));
         let request = SearchRequest {
             tenant: self.snapshot.tenant.to_string(),
-            query: format!("{{ duration > {horizon}ns }}"),
+            query: long.text().to_owned(),
             start_unix_nanos: self.range.start.0,
             end_unix_nanos: self.range.end.0,
             limit: u32::try_from(LOOK_UPS_MAX + 1).unwrap_or(u32::MAX),
             spans_per_spanset: 1,
             ..SearchRequest::default()
         };
-        let plan = SearchPlan::from_request(&request).map_err(to_service_error)?;
+        let plan = SearchPlan::new(&long, &request).map_err(to_service_error)?;
         let query = SearchLeafQuery { request: &request, plan: &plan, deadline: None };
         let responses = self.query_leaves(&self.blocks(false, missing), &query, missing).await?;
         let found = responses.iter().flat_map(|response| &response.traces);

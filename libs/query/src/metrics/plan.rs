@@ -10,7 +10,7 @@ use clew_rollup::{RollupFilter, RollupSelection};
 use clew_traceql::ast::{MetricsExpr, MetricsFunction, MetricsQuery, QueryBody};
 use clew_traceql::eval::SpanExpression;
 use clew_traceql::plan::{AttributeScope, Intrinsic};
-use clew_traceql::{FieldExpr, FieldRef, Prefilter};
+use clew_traceql::{FieldExpr, FieldRef, ParsedQuery, Prefilter};
 
 use super::accumulator::{FoldOp, SeriesAccumulator, SeriesLimits};
 use super::compare::CompareSelection;
@@ -94,8 +94,7 @@ struct CompiledMetricsQuery {
 }
 
 impl MetricsPlan {
-    /// Parses and compiles the request, including the split set. Its series may have `samples_max`
-    /// values.
+    /// Parses and compiles a request from another process.
     ///
     /// # Errors
     /// [`QueryError`] if the request is invalid.
@@ -103,13 +102,26 @@ impl MetricsPlan {
         request: &MetricsRequest,
         samples_max: usize,
     ) -> Result<MetricsPlan, QueryError> {
-        let written = clew_traceql::parse(&request.query)?;
-        let (logs, normal) = (LogPlan::new(&written), written.normalized());
+        MetricsPlan::new(&request.query.as_str().into(), request, samples_max)
+    }
+
+    /// Compiles a request, including the split set. `parsed` stands for its text. Its series may have
+    /// `samples_max` values.
+    ///
+    /// # Errors
+    /// [`QueryError`] if the request is invalid.
+    pub fn new(
+        parsed: &ParsedQuery,
+        request: &MetricsRequest,
+        samples_max: usize,
+    ) -> Result<MetricsPlan, QueryError> {
+        let written = parsed.tree()?;
+        let (logs, normal) = (LogPlan::new(written), written.normalized());
         let (named_fields, normal_text) = (normal.fields(), normal.to_string());
         let (
             QueryBody::Metrics(MetricsExpr::Query(written)),
             QueryBody::Metrics(MetricsExpr::Query(query)),
-        ) = (written.body, normal.body)
+        ) = (&written.body, normal.body)
         else {
             return Err(QueryError::bad_request("query", "expected one metrics function"));
         };
@@ -139,7 +151,7 @@ impl MetricsPlan {
             single_filter.filter(|_| !request.as_stored && !request.by_end).map(RollupFilter::new);
         let timeless = MetricsRequest {
             // Otherwise, the spelling decides which split traces a source reports.
-            query: if request.split_by_result { normal_text } else { request.query.clone() },
+            query: if request.split_by_result { normal_text } else { parsed.text().to_owned() },
             after_unix_nanos: 0,
             step_nanos: 0,
             steps: 0,

@@ -2,15 +2,15 @@
 //! type, so such a search has several alternatives, and value indexes often serve only some of them.
 
 use clew_traceql::ast::{Pipeline, PipelineStage, QueryBody, SpansetExpr, SpansetOp};
-use clew_traceql::{CompareOp, FieldExpr, FieldRef};
+use clew_traceql::{CompareOp, FieldExpr, FieldRef, ParsedQuery};
 
 use super::value_selectors::needs_rare_value;
 
 /// Whether a search, or one of its alternatives, asks for a value that few traces may have.
-pub fn may_look_for_id(query: &str) -> bool {
+pub fn may_look_for_id(query: &ParsedQuery) -> bool {
     matches!(
-        clew_traceql::parse(query).map(|query| query.body),
-        Ok(QueryBody::Search(pipeline)) if pipeline_has_id(&pipeline)
+        query.tree().map(|query| &query.body),
+        Ok(QueryBody::Search(pipeline)) if pipeline_has_id(pipeline)
     )
 }
 
@@ -56,14 +56,14 @@ fn may_hold_any_id(operand: &FieldExpr) -> bool {
 /// than the whole search.
 #[derive(Debug, Clone, PartialEq)]
 pub struct IndexedSearch {
-    pub query: String,
+    pub query: ParsedQuery,
     pub left_out: Vec<FieldExpr>,
 }
 
 impl IndexedSearch {
     /// `None` if indexes serve all of the search or nothing of it, or if a later stage needs all spans.
-    pub fn of(query: &str) -> Option<IndexedSearch> {
-        let mut query = clew_traceql::parse(query).ok()?;
+    pub fn of(query: &ParsedQuery) -> Option<IndexedSearch> {
+        let mut query = query.tree().ok()?.clone();
         let QueryBody::Search(Pipeline { stages }) = &mut query.body else { return None };
         let [PipelineStage::Spanset(spansets), rest @ ..] = &mut stages[..] else { return None };
         if !rest.iter().all(|stage| matches!(stage, PipelineStage::Select(_))) {
@@ -71,7 +71,7 @@ impl IndexedSearch {
         }
         let mut left_out = Vec::new();
         *spansets = indexed_spansets(spansets, &mut left_out)?;
-        (!left_out.is_empty()).then(|| IndexedSearch { query: query.to_string(), left_out })
+        (!left_out.is_empty()).then(|| IndexedSearch { query: query.into(), left_out })
     }
 
     /// Whether all that is left out are other places for an ID, rather than conditions of their own.
@@ -159,7 +159,7 @@ mod tests {
             (r#"{ resource.service.name = "shop" || status = error }"#, false),
             ("{ .a = ", false),
         ] {
-            assert_eq!(may_look_for_id(query), expected, "{query}");
+            assert_eq!(may_look_for_id(&query.into()), expected, "{query}");
         }
     }
 
@@ -181,8 +181,9 @@ mod tests {
             (r#"{ .a = 7 || "a:7" } | count() < 2"#, None),
             (r#"{ .a = 7 || "a:7" } !>> {}"#, None),
         ] {
-            let found = IndexedSearch::of(query)
-                .map(|found| (found.query, FieldExpr::or(found.left_out).to_string()));
+            let found = IndexedSearch::of(&query.into()).map(|found| {
+                (found.query.text().to_owned(), FieldExpr::or(found.left_out).to_string())
+            });
             let expected = expected.map(|(kept, left_out)| {
                 (clew_traceql::parse(kept).unwrap().to_string(), left_out.to_owned())
             });

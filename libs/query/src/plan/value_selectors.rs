@@ -6,14 +6,14 @@ use clew_block::{ValueClause, value_clauses};
 use clew_traceql::ast::{
     MetricsExpr, Pipeline, PipelineStage, Query, QueryBody, SpansetExpr, SpansetOp, StructuralForm,
 };
-use clew_traceql::{AttributeScope, CompareOp, FieldExpr, FieldRef, prefilter};
+use clew_traceql::{AttributeScope, CompareOp, FieldExpr, FieldRef, ParsedQuery, prefilter};
 
 /// A filter that some span or log record of every matching trace passes, and that a value index can
 /// look up.
 #[derive(Debug, Clone)]
 pub struct ValueSelector {
     /// The filter as a search.
-    pub query: String,
+    pub query: ParsedQuery,
     /// All of these hold for a block with such a span or record.
     pub clauses: Vec<ValueClause>,
     pub reads_logs: bool,
@@ -28,8 +28,8 @@ type Alternatives = Vec<FieldExpr>;
 impl ValueSelector {
     /// The selectors of a search or of one metrics function, those that may be rare first. Empty for an
     /// invalid query.
-    pub fn all_of(query: &str) -> Vec<ValueSelector> {
-        let required = match clew_traceql::parse(query).map(|query| query.normalized().body) {
+    pub fn all_of(query: &ParsedQuery) -> Vec<ValueSelector> {
+        let required = match query.tree().map(|query| query.normalized().body) {
             Ok(QueryBody::Search(pipeline)) => of_pipeline(&pipeline),
             Ok(QueryBody::Metrics(MetricsExpr::Query(query))) => of_pipeline(&query.pipeline),
             Ok(QueryBody::Metrics(_)) | Err(_) => Vec::new(),
@@ -43,9 +43,9 @@ impl ValueSelector {
         let may_be_rare = may_be_rare(&alternatives);
         let filter = FieldExpr::or(alternatives);
         let clauses = Some(value_clauses(&prefilter(&filter))).filter(|all| !all.is_empty())?;
-        let query = Query { body: QueryBody::Search(Pipeline::filter(filter)), hints: Vec::new() };
+        let query = Query::filter(filter);
         let reads_logs = query.reads_events();
-        Some(ValueSelector { query: query.to_string(), clauses, reads_logs, may_be_rare })
+        Some(ValueSelector { query: query.into(), clauses, reads_logs, may_be_rare })
     }
 }
 
@@ -148,7 +148,8 @@ mod tests {
             let print = |filter: &&str| {
                 clew_traceql::parse(&format!("{{ {filter} }}")).unwrap().to_string()
             };
-            let found = Vec::from_iter(ValueSelector::all_of(query).into_iter().map(|it| it.query));
+            let found = ValueSelector::all_of(&query.into());
+            let found = Vec::from_iter(found.iter().map(|it| it.query.text().to_owned()));
             assert_eq!(found, Vec::from_iter(filters.iter().map(print)), "{query}");
         }
     }

@@ -97,10 +97,7 @@ impl TagQuery {
             .then(|| FieldRef::intrinsic(Intrinsic::EventName));
         let listed = field.map(|field| field.0.clone()).or(names).filter(FieldRef::is_event);
         stages.extend(listed.map(|field| PipelineStage::Select(vec![field])));
-        LogPlan::new(&ast::Query {
-            body: QueryBody::Search(ast::Pipeline { stages }),
-            hints: Vec::new(),
-        })
+        LogPlan::new(&ast::Query::new(QueryBody::Search(ast::Pipeline { stages })))
     }
 }
 

@@ -11,7 +11,7 @@ use clew_coordinator::{DeletionHook, MissingSources};
 use clew_model::{TenantId, TraceId};
 use clew_runtime::ServiceError;
 use clew_slo::{MinuteRange, RecordedHistory, Slo};
-use clew_traceql::conditions::{any_of, equals};
+use clew_traceql::{FieldExpr, FieldRef, Intrinsic};
 use futures::future::BoxFuture;
 
 use super::histories::by_key;
@@ -108,7 +108,9 @@ impl Ruler {
             MinuteRange { start: until.saturating_sub(RECENT_MINUTES), end: until, step: 1 };
         let parts = if bounds.is_small { before.all_ranges().collect() } else { vec![recent] };
         for ids in ids.chunks(IDS_AT_ONCE) {
-            let traces = any_of(ids.iter().map(|id| equals("trace:id", &id.to_string())));
+            let traces = FieldExpr::or(ids.iter().map(|id| {
+                FieldExpr::equals(FieldRef::intrinsic(Intrinsic::TraceId), &id.to_string())
+            }));
             for part in &parts {
                 let steps = update.count_spans(part, Some(&traces)).await?;
                 deleted.add(part, steps.into_iter().map(|step| step.requests));

@@ -11,6 +11,7 @@ use clew_promql::SeriesLoader;
 use clew_rollup::MINUTE_NANOS;
 use clew_runtime::ServiceError;
 use clew_slo::{MinuteRange, RecordedHistory, Slo, SloHistory, StepCounts, StoredSpanCounts};
+use clew_traceql::FieldExpr;
 
 use super::deletions::deleted_key;
 use super::histories::by_key;
@@ -66,22 +67,20 @@ impl SloRecordUpdate<'_> {
     pub(super) async fn count_spans(
         &mut self,
         part: &MinuteRange,
-        only: Option<&str>,
+        only: Option<&FieldExpr>,
     ) -> Result<Vec<StoredSpanCounts>, ServiceError> {
         let nanos = |minutes: u32| u64::from(minutes).saturating_mul(MINUTE_NANOS);
         let steps = (part.end - part.start) / part.step;
         let grid = StepGrid::new(nanos(part.start), nanos(part.step), steps).ok_or_else(|| {
             ServiceError::new(ErrorKind::Internal, "slo", "the clock is out of range")
         })?;
-        let [good, total] = self.slo.conditions().map(|condition| match only {
-            Some(only) => format!("({condition}) && {only}"),
-            None => condition,
-        });
-        let services = self.rollups.map(|_| (self.slo.indicator().services_condition(), true));
+        let restrict = |filter| FieldExpr::and([filter].into_iter().chain(only.cloned()));
+        let [good, total] = self.slo.filters().map(restrict);
+        let services = self.rollups.map(|_| (self.slo.indicator().services_filter(), true));
         let queries: Vec<SpanCountQuery> = [(good, false), (total.clone(), false), (total, true)]
             .into_iter()
             .chain(services)
-            .map(|(condition, as_stored)| SpanCountQuery { condition, as_stored })
+            .map(|(filter, as_stored)| SpanCountQuery { filter, as_stored })
             .collect();
         let counted = self.ruler.coordinator.count_spans(self.tenant, &queries, grid).await?;
         self.missing.merge(counted.missing);

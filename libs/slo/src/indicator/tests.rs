@@ -2,7 +2,7 @@
 
 use clew_model::semconv::ENVIRONMENT_ATTRIBUTES;
 use clew_rollup::{Dimensions, NamePrecision, SeriesDetail, ServiceIdentity};
-use clew_traceql::AttributeScope;
+use clew_traceql::Static;
 use serde_json::{Value, json};
 
 use super::*;

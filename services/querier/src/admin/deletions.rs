@@ -19,6 +19,7 @@ use clew_model::TenantId;
 use clew_proto::metastore::v1::DeletionRecord;
 use clew_query::DELETED_NAME;
 use clew_runtime::ServiceError;
+use clew_traceql::ParsedQuery;
 use http::{HeaderMap, Method, StatusCode, Uri};
 
 use super::deletion_warnings::find_warnings;
@@ -59,9 +60,10 @@ pub(crate) async fn handle_deletions(
                     .await
             }
             DeletionForm::Traces { trace_ids, q, scope, range, dry_run } => {
+                let q = q.map(ParsedQuery::from);
                 let scoped = q.clone().map(|query| restrict_query(query, &scope)).transpose()?;
                 let request = resolve_traces(&api, &trace_ids, scoped, range, dry_run)?;
-                let mut warnings = match q.and_then(|query| clew_traceql::parse(&query).ok()) {
+                let mut warnings = match q.and_then(|query| query.tree().ok().cloned()) {
                     Some(query) => find_warnings(&api, &tenant, &DeletedValues::Query(query)).await,
                     None => Vec::new(),
                 };
@@ -90,8 +92,8 @@ async fn delete_names(
     deleted: &mut DeletionResult,
 ) -> Result<Option<String>, ServiceError> {
     let search = request.search.as_ref().filter(|search| search.range.is_none());
-    let query = search.and_then(|search| clew_traceql::parse(&search.query).ok());
-    let Some(filter) = query.as_ref().and_then(NameFilter::new) else { return Ok(None) };
+    let query = search.and_then(|search| search.query.tree().ok());
+    let Some(filter) = query.and_then(NameFilter::new) else { return Ok(None) };
     let mut names = api.coordinator.find_names(tenant, &filter).await?;
     for incident in api.ruler.incidents(tenant).await? {
         names.extend(incident.names().into_iter().filter(|name| filter.matches(name)).cloned());
@@ -239,7 +241,7 @@ fn check_allowed(api: &QuerierState, method: &Method, wanted: Method) -> Result<
 fn resolve_traces(
     api: &QuerierState,
     ids: &[String],
-    query: Option<String>,
+    query: Option<ParsedQuery>,
     range: TimeRangeParams,
     dry_run: bool,
 ) -> Result<DeletionRequest, ApiError> {
@@ -266,7 +268,7 @@ fn resolve_traces(
             Ok(DeletionRequest { ids, search: None, dry_run })
         }
         (Some(query), true) => {
-            if query.len() as u64 > api.config.query.expression_bytes_max.0 {
+            if query.text().len() as u64 > api.config.query.expression_bytes_max.0 {
                 return Err(ApiError::bad_request("the query is too long"));
             }
             let range = params::resolve_trace_range(range, api.deps.clock.now_unix())?;

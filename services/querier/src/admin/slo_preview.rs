@@ -119,8 +119,7 @@ impl PreviewSteps<'_> {
             .map(|it| u64::from(it) * MINUTE_NANOS);
         let grid = StepGrid::new(start.saturating_sub(1), step, self.count())
             .ok_or_else(|| ApiError::bad_request("the time range is invalid"))?;
-        let queries =
-            slo.conditions().map(|condition| SpanCountQuery { condition, as_stored: false });
+        let queries = slo.filters().map(|filter| SpanCountQuery { filter, as_stored: false });
         let PartialResult { value, mut missing } =
             coordinator.count_spans(self.tenant, &queries, grid).await?;
         let range = TimeRange { start: UnixNanos(start), end: UnixNanos(end) };

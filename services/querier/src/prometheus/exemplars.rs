@@ -44,7 +44,7 @@ pub(super) async fn query_exemplars(
     queries.dedup();
     for (query, labels) in queries {
         let params = MetricsParams {
-            query,
+            query: query.into(),
             start: Some(nanos(start)),
             end: Some(nanos(end)),
             ..MetricsParams::default()

@@ -223,7 +223,10 @@ pub(crate) async fn search(
         } else {
             context.fields.restrict_search(&mut value.response);
             let message = context.fields.extension(missing.message());
-            let explained = explain.then(|| explain_query(&request.query, &value.explanation));
+            let explained = explain.then(|| {
+                let printed = request.query.tree().map(ToString::to_string);
+                explain_query(printed.unwrap_or_default(), &value.explanation)
+            });
             let explained = context.fields.extension(explained.as_ref());
             json(search_body(
                 BodyEncoding::Json,
@@ -282,7 +285,7 @@ macro_rules! metrics_routes {
                     $respond(&api, &context.tenants, &request, context.fields, &no_progress).await?;
                 let MetricsResult { mut response, is_estimate, explanation, reservation } = value;
                 context.fields.restrict_search_metrics(&mut response.metrics);
-                let explained = explain.then(|| explain_query(&request.expr.to_string(), &explanation));
+                let explained = explain.then(|| explain_query(request.expr.to_string(), &explanation));
                 let chunks = $json(response, is_estimate, context.fields.extension(explained.as_ref()));
                 let response = json(series_body(chunks, reservation, &api.deps.clock)?);
                 Ok(api.finish(response, &missing))

@@ -53,7 +53,7 @@ pub(crate) fn parse_grpc_range(
     now: UnixNanos,
 ) -> Result<MetricsRequest, ApiError> {
     let request = MetricsParams {
-        query: request.query,
+        query: request.query.into(),
         start: unless_zero(request.start),
         end: unless_zero(request.end),
         step: unless_zero(request.step),
@@ -71,7 +71,7 @@ pub(crate) fn parse_grpc_instant(
     now: UnixNanos,
 ) -> Result<MetricsRequest, ApiError> {
     let request = MetricsParams {
-        query: request.query,
+        query: request.query.into(),
         start: unless_zero(request.start),
         end: unless_zero(request.end),
         instant: true,

@@ -161,7 +161,7 @@ fn fingerprint(request: &SearchRequest) -> u32 {
     let numbers = [start, end, request.min_duration_nanos, request.max_duration_nanos];
     let tags = request.tags.iter().flat_map(|(key, value)| [key.as_str(), value.as_str()]);
     let sum = crc32c::crc32c(numbers.map(u64::to_be_bytes).as_flattened());
-    [request.query.trim()].into_iter().chain(tags).fold(sum, |sum, text| {
+    [request.query.text().trim()].into_iter().chain(tags).fold(sum, |sum, text| {
         let sum = crc32c::crc32c_append(sum, &(text.len() as u64).to_be_bytes());
         crc32c::crc32c_append(sum, text.as_bytes())
     })

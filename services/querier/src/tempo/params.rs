@@ -13,6 +13,7 @@ use clew_model::{TimeRange, TraceId, UnixNanos};
 use clew_proto::tempopb;
 use clew_query::{SpanPruner, may_look_for_id};
 use clew_runtime::units::HumanDuration;
+use clew_traceql::ParsedQuery;
 
 use super::logfmt;
 use super::paging::{PageParams, is_page_parameter};
@@ -234,7 +235,7 @@ pub(crate) fn parse_grpc_search(
     }
     check_length(&request.query, limits)?;
     let request = SearchRequest {
-        query: request.query,
+        query: request.query.into(),
         tags: request.tags,
         min_duration_nanos: u64::from(request.min_duration_ms) * MILLI,
         max_duration_nanos: u64::from(request.max_duration_ms) * MILLI,
@@ -326,9 +327,9 @@ pub(crate) fn parse_tag_values(
 pub(crate) fn parse_scoped_query(
     parameters: &QueryParams,
     limits: &QueryConfig,
-) -> Result<Option<String>, ApiError> {
+) -> Result<Option<ParsedQuery>, ApiError> {
     let query = parse_expression(parameters, &["q", "query"], limits)?;
-    query.map(|query| restrict_query(query, &parameters.scope())).transpose()
+    query.map(|query| restrict_query(query.into(), &parameters.scope())).transpose()
 }
 
 fn parse_tag_filter(parameters: &QueryParams, limits: &QueryConfig) -> Result<String, ApiError> {
@@ -440,14 +441,14 @@ mod tests {
     #[test]
     fn searches_are_read() {
         let found = parse("q=%7B%7D&limit=7&spss=0&start=10&end=20&minDuration=1ms").unwrap();
-        assert_eq!(found.query, "{}");
+        assert_eq!(found.query.text(), "{}");
         assert_eq!((found.limit, found.spans_per_spanset), (7, 3));
         assert_eq!(found.min_duration_nanos, 1_000_000);
         let range = found.range.unwrap();
         assert_eq!((range.start.0, range.end.0), (10 * SECOND_NANOS, 21 * SECOND_NANOS - 1));
         let found = parse("").unwrap();
         assert_eq!((found.limit, found.spans_per_spanset, found.range), (20, 3, None));
-        assert!(found.query.is_empty() && found.tags.is_empty());
+        assert!(found.query.text().is_empty() && found.tags.is_empty());
         assert_eq!(parse("start=0&end=0").unwrap().range, None);
         assert!(parse("start=1&end=604801").is_ok());
         let in_seconds = parse("q={}&start=1735689600&end=1735693200&minDuration=90s");

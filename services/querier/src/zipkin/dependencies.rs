@@ -101,7 +101,8 @@ async fn correct_links(
         [minutes.start, minutes.end].map(|minute| u64::from(minute).saturating_mul(MINUTE_NANOS));
     let range = TimeRange { start: UnixNanos(start), end: UnixNanos(end) };
     let query = format!("{{ span.{} != nil && kind != client }}", keys::PEER_SERVICE);
-    let search = SearchRequest { query, range: Some(range), ..SearchRequest::default() };
+    let search =
+        SearchRequest { query: query.into(), range: Some(range), ..SearchRequest::default() };
     let mut cursor = coordinator.start_sample(&reader.tenants, &search, TRACES_MAX)?;
     let selection = RollupSelection { minutes, weights: true, ..totals(&[SeriesFamily::Calls]) };
     let (mut missing, mut reservation) =

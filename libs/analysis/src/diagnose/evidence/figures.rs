@@ -170,7 +170,7 @@ impl FigureCounter<'_> {
             return Ok(Vec::new());
         };
         let parameters = MetricsParams {
-            query: format!("{q} | count_over_time()"),
+            query: format!("{q} | count_over_time()").into(),
             start: Some(start),
             end: Some(end),
             instant: true,

@@ -171,7 +171,7 @@ async fn paused_traces(
         return Ok(PausedTraces::default());
     }
     let request = query::SearchRequest { limit: 1, spans_per_spanset: 1, ..cursor.request.clone() };
-    let plan = SearchPlan::from_request(&request).map_err(to_service_error)?;
+    let plan = SearchPlan::new(cursor.plan.query(), &request).map_err(to_service_error)?;
     let (is_local, reads_logs) = (plan.is_local(), plan.log_plan().is_some());
     let query = PauseQuery { is_local, reads_logs, ..PauseQuery::of_range(scope.range, selectors) };
     // An export has no mark, and failing beyond the budget would rule out every long one.
@@ -192,7 +192,7 @@ impl QueryCoordinator {
             snapshot.report_known_missing(cursor.range, &mut missing);
             let scope = QueryScope::new(&self.context, &snapshot, cursor.range, false);
             let has_logs = scope.has_logs();
-            let selectors = ValueSelector::all_of(&cursor.request.query);
+            let selectors = ValueSelector::all_of(cursor.plan.query());
             let located = Box::pin(scope.locate_matches(&selectors, ThinnedBlocks::Ignored)).await;
             let Some(location) = unless_restarted(located)? else {
                 self.context.metrics.restarts.inc();
@@ -230,7 +230,7 @@ impl QueryCoordinator {
                 spans_per_spanset: 1,
                 ..cursor.request.clone()
             };
-            let plan = SearchPlan::from_request(&request).map_err(to_service_error)?;
+            let plan = SearchPlan::new(cursor.plan.query(), &request).map_err(to_service_error)?;
             let heads = stream::iter(scope.snapshot.cuts.clone())
                 .map(|cut| self.list_head(&snapshot, cut, request.clone(), &plan, &cursor.policy))
                 .buffered(HEADS_AT_ONCE);

@@ -9,6 +9,7 @@ use clew_proto::query::v1::{self as query, Inspected};
 use clew_query::{LogPlan, MetricsPlan, PartialMetrics, SplitSet};
 use clew_runtime::ServiceError;
 use clew_runtime::memory_budget::{self, MemoryReservation};
+use clew_traceql::ParsedQuery;
 
 use crate::cost::StepCost;
 use crate::error::{ReadResult, to_service_error};
@@ -37,6 +38,7 @@ const SHOWN_VALUES_MAX: u64 = 40_000;
 /// One metrics function of a query, such as one side of a division.
 #[derive(Clone)]
 pub(crate) struct MetricsScan<'a> {
+    pub(super) query: ParsedQuery,
     pub(super) request: query::MetricsRequest,
     pub(super) plan: MetricsPlan,
     pub(super) progress: SeriesProgress,
@@ -56,13 +58,16 @@ pub(super) fn with_grid(request: query::MetricsRequest, grid: StepGrid) -> query
 }
 
 impl<'a> MetricsScan<'a> {
+    /// `parsed` stands for the text of the request.
     pub(crate) fn new(
         context: &QueryContext,
+        parsed: ParsedQuery,
         request: query::MetricsRequest,
     ) -> Result<Self, ServiceError> {
-        let plan = MetricsPlan::from_request(&request, context.config.query.samples_max)
+        let plan = MetricsPlan::new(&parsed, &request, context.config.query.samples_max)
             .map_err(to_service_error)?;
         Ok(MetricsScan {
+            query: parsed,
             request,
             plan,
             progress: SeriesProgress::default(),
@@ -77,7 +82,8 @@ impl<'a> MetricsScan<'a> {
         scope: QueryScope<'_>,
         change: impl FnOnce(query::MetricsRequest) -> query::MetricsRequest,
     ) -> Result<MetricsScan<'a>, ServiceError> {
-        let scan = MetricsScan::new(scope.context, change(self.plan.request(&self.request)))?;
+        let request = change(self.plan.request(&self.request));
+        let scan = MetricsScan::new(scope.context, self.query.clone(), request)?;
         Ok(MetricsScan { progress: self.progress.clone(), skipped: self.skipped.clone(), ..scan })
     }
 

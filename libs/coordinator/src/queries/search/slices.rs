@@ -130,7 +130,7 @@ impl SlicedSearch<'_> {
         let SearchScan { request, plan, .. } = &mut self.scan;
         if range != plan.range() {
             (request.start_unix_nanos, request.end_unix_nanos) = leaf_bounds(Some(range));
-            *plan = SearchPlan::from_request(request).map_err(to_service_error)?;
+            *plan = SearchPlan::new(plan.query(), request).map_err(to_service_error)?;
         }
         Ok(())
     }

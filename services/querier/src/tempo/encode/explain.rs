@@ -4,9 +4,9 @@ use clew_api::stats::{ExplainedQuery, ExplainedStep};
 use clew_coordinator::{QueryExplanation, StepCost};
 
 /// The plan, and the cost of each step.
-pub(crate) fn explain_query(query: &str, explanation: &QueryExplanation) -> ExplainedQuery {
+pub(crate) fn explain_query(query: String, explanation: &QueryExplanation) -> ExplainedQuery {
     ExplainedQuery {
-        query: clew_traceql::parse(query).map_or_else(|_| query.to_owned(), |q| q.to_string()),
+        query,
         plan: explanation.plan.clone(),
         steps: explanation.steps.iter().map(explain_step).collect(),
     }
