@@ -115,8 +115,8 @@ fn root() -> PathBuf {
     Path::new("../..").to_owned()
 }
 
-/// Every crate of the workspace with its direct dependencies, those for tests left out.
-fn dependencies() -> BTreeMap<String, BTreeSet<String>> {
+/// What Cargo knows of every crate of the workspace, by its name.
+fn packages() -> BTreeMap<String, Value> {
     let output = Command::new(env!("CARGO"))
         .args(["metadata", "--format-version=1", "--no-deps", "--offline", "--locked"])
         .current_dir(root())
@@ -124,16 +124,20 @@ fn dependencies() -> BTreeMap<String, BTreeSet<String>> {
         .unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     let metadata: Value = serde_json::from_slice(&output.stdout).unwrap();
-    let packages = metadata["packages"].as_array().unwrap();
+    let packages = metadata["packages"].as_array().unwrap().iter();
     packages
-        .iter()
-        .map(|package| {
-            let name = package["name"].as_str().unwrap().to_owned();
-            let all = package["dependencies"].as_array().unwrap();
-            let direct = all.iter().filter(|dependency| dependency["kind"].as_str() != Some("dev"));
-            (name, direct.map(|d| d["name"].as_str().unwrap().to_owned()).collect())
-        })
+        .map(|package| (package["name"].as_str().unwrap().to_owned(), package.clone()))
         .collect()
+}
+
+/// Every crate of the workspace with its direct dependencies, those for tests left out.
+fn dependencies() -> BTreeMap<String, BTreeSet<String>> {
+    let direct = |(name, package): (String, Value)| {
+        let all = package["dependencies"].as_array().unwrap();
+        let direct = all.iter().filter(|dependency| dependency["kind"].as_str() != Some("dev"));
+        (name, direct.map(|d| d["name"].as_str().unwrap().to_owned()).collect())
+    };
+    packages().into_iter().map(direct).collect()
 }
 
 fn layer(name: &str) -> Option<usize> {
@@ -249,86 +253,98 @@ type ModulePath = Vec<String>;
 
 /// What a module imports from its own crate, outside of its tests.
 fn imported_items(module: &[String], text: &str) -> Vec<ModulePath> {
-    let lines = text.lines().take(lines_without_tests(text));
+    let lines = text.lines().take_while(|line| !line.ends_with("mod tests {"));
     let code = Vec::from_iter(lines.filter(|line| !line.trim_start().starts_with("//"))).join(" ");
     let trees = code.split(" use ").skip(1).filter_map(|rest| Some(rest.split_once(';')?.0));
+    // The path of another crate leads into the module itself, which ties no files.
     let absolute = |path: String| {
-        let mut segments = path.split("::").peekable();
-        let mut base = match *segments.peek()? {
-            "crate" => Vec::new(),
-            "self" | "super" => module.to_vec(),
-            _ => return None,
-        };
-        for segment in segments {
+        let mut base = module.to_vec();
+        for segment in path.split("::") {
             match segment {
-                "crate" | "self" => {}
+                "crate" => base.clear(),
+                "self" => {}
                 "super" => drop(base.pop()),
                 name => base.push(name.to_owned()),
             }
         }
-        Some(base)
+        base
     };
     let paths = trees.flat_map(|tree| use_paths(&tree.replace(char::is_whitespace, "")));
-    paths.filter_map(absolute).collect()
+    paths.map(absolute).collect()
 }
 
-/// The files of a crate that import each other in a circle. A file may
-/// import from the modules that it is a part of.
-fn files_in_circles(texts: &BTreeMap<ModulePath, String>) -> Vec<String> {
+/// The groups of files of a crate that import each other in a circle. A file may import from the
+/// modules that it is a part of.
+fn circles(texts: &BTreeMap<ModulePath, String>) -> BTreeSet<Vec<String>> {
     let imports = BTreeMap::from_iter(
         texts.iter().map(|(module, text)| (module, imported_items(module, text))),
     );
-    let module_of = |item: &[String]| {
+    let module_of = |item: &ModulePath| {
         (0..=item.len()).rev().find_map(|length| Some(texts.get_key_value(&item[..length])?.0))
     };
-    // An item that a module only passes on counts where it is defined.
+    // An item that modules only pass on counts where it is defined.
     let origin = |item: &ModulePath| {
-        let module = module_of(item)?;
-        let passed_on = imports[module].iter().find(|of| of.last() == item.last() && *of != item);
-        passed_on.map_or(Some(module), |original| module_of(original))
-    };
-    let mut left = BTreeMap::new();
-    for (module, items) in &imports {
-        let used = items.iter().filter_map(origin).filter(|used| !module.starts_with(used));
-        left.insert(*module, BTreeSet::from_iter(used));
-    }
-    loop {
-        let (count, imported) = (left.len(), BTreeSet::from_iter(left.values().flatten().copied()));
-        left.retain(|module, _| imported.contains(module));
-        let remaining = BTreeSet::from_iter(left.keys().copied());
-        left.retain(|_, used| !used.is_disjoint(&remaining));
-        if left.len() == count {
-            return left.keys().map(|module| module.join("::")).collect();
+        let mut module = module_of(item)?;
+        for _ in 0..3 {
+            let passed_on = imports[module].iter().find(|of| of.last() == item.last());
+            module = passed_on.and_then(module_of).unwrap_or(module);
         }
+        Some(module)
+    };
+    let mut used = BTreeMap::new();
+    for (module, items) in &imports {
+        let others = items.iter().filter_map(origin).filter(|other| !module.starts_with(other));
+        used.insert(*module, Vec::from_iter(others));
     }
+    let mut reached = BTreeMap::new();
+    for (module, direct) in &used {
+        let (mut seen, mut next) = (BTreeSet::new(), direct.clone());
+        while let Some(other) = next.pop() {
+            if seen.insert(other) {
+                next.extend(&used[other]);
+            }
+        }
+        reached.insert(*module, seen);
+    }
+    let circles = reached.iter().map(|(module, others)| {
+        let tied = others.iter().filter(|other| reached[**other].contains(*module));
+        Vec::from_iter(tied.map(|other| other.join("::")))
+    });
+    circles.filter(|files| !files.is_empty()).collect()
 }
 
 #[test]
 fn a_circle_of_files_is_found() {
-    let circles = |last: &str| {
+    let found = |last: &str| {
         let files = [
-            ("", "pub use self::c::C;"),
+            ("", "pub use c::C;"),
             ("a", "use crate::{b::B};"),
             ("b", last),
             ("c", "use super::a::A;"),
+            ("d", "use crate::a::A;"),
         ];
         let path = |name: &str| Vec::from_iter(name.split_terminator("::").map(str::to_owned));
-        files_in_circles(&files.map(|(name, text)| (path(name), format!("\n{text}"))).into())
+        let texts = files.map(|(name, text)| (path(name), format!("\n{text}")));
+        Vec::from_iter(circles(&texts.into()).iter().map(|files| files.join(" ")))
     };
-    assert_eq!(circles("use std::c::C;"), [""; 0]);
-    assert_eq!(circles("use crate::C;"), ["a", "b", "c"]);
+    assert_eq!(found("use std::c::C;"), [""; 0]);
+    assert_eq!(found("use crate::C;"), ["a b c"]);
 }
 
 #[test]
-fn the_files_of_the_read_path_form_no_circle() {
-    for name in ["analysis", "coordinator"] {
-        let (source, mut files) = (root().join("libs").join(name).join("src"), Vec::new());
+fn no_circle_has_more_than_three_files() {
+    for (name, package) in packages() {
+        let manifest = Path::new(package["manifest_path"].as_str().unwrap());
+        let (source, mut files) = (manifest.with_file_name("src"), Vec::new());
         sources(&source, &mut files);
         let read = |file: &PathBuf| {
             let path = file.strip_prefix(&source).unwrap().with_extension("");
             let module = path.iter().map(|part| part.to_string_lossy().into_owned());
             (module.filter(|part| part != "lib").collect(), std::fs::read_to_string(file).unwrap())
         };
-        assert_eq!(files_in_circles(&files.iter().map(read).collect()), [""; 0], "in {name}");
+        let allowed = if ["clew-analysis", "clew-coordinator"].contains(&&*name) { 0 } else { 3 };
+        for files in circles(&files.iter().map(read).collect()) {
+            assert!(files.len() <= allowed, "in {name}, these import each other: {files:?}");
+        }
     }
 }
