@@ -27,8 +27,7 @@ use crate::encoding::bitpacking::{put_column, put_compressed_column};
 use crate::encoding::codec::{Compressor, SectionReader, to_u32, verify_checksum};
 use crate::error::BlockError;
 use crate::format::footer::FormatVersion;
-pub use crate::index::column_reader::BlockColumns;
-use crate::page::PageEntry;
+use crate::format::page_entry::PageEntry;
 
 const SECTION: &str = "columns";
 const ID_BYTES: usize = 8;

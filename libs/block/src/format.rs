@@ -5,6 +5,7 @@ pub(crate) mod compaction_meta;
 pub(crate) mod footer;
 pub(crate) mod identity;
 pub(crate) mod object;
+pub(crate) mod page_entry;
 pub(crate) mod records;
 pub(crate) mod removed_traces;
 pub(crate) mod services;

@@ -41,7 +41,7 @@ mod writer;
 
 pub use columns::quantized_duration::QuantizedDuration;
 pub use columns::step_grid::{NO_STEP, StepGrid};
-pub use columns::{BlockColumns, ParentLocation, read_span_ids};
+pub use columns::{ParentLocation, read_span_ids};
 pub use encoding::simd::with_simd_dispatch;
 pub use error::BlockError;
 pub use format::compaction_meta::{CompactionMeta, ShardLogRange};
@@ -50,10 +50,12 @@ pub use format::footer::{
 };
 pub use format::identity::BlockIdentity;
 pub use format::object::{pack, pack_last};
+pub use format::page_entry::PageEntry;
 pub use format::removed_traces::RemovedTraces;
 pub use format::services::ServiceDictionary;
 pub use format::trace_filter::TraceFilter;
 pub use format::trace_table::{TraceEntry, TraceExtent, TraceTable};
+pub use index::column_reader::BlockColumns;
 pub use index::span_columns::SpanColumns;
 pub use index::{BlockSearcher, IndexPart, OpenIndexPart, PartCache};
 pub use lookup::any_field::AnyFieldLookup;
@@ -65,8 +67,8 @@ pub use memtable::{
 };
 pub use merge::{BlockMerger, MergeInputError, MergeStep, MergedTrace, PageRequest};
 pub use page::{
-    AttributeSelection, BlockRecords, PageAttributeReader, PageDirectory, PageEntry, PageScanner,
-    SpanPage, ValueDictionary,
+    AttributeSelection, BlockRecords, PageAttributeReader, PageDirectory, PageScanner, SpanPage,
+    ValueDictionary,
 };
 pub use reader::{Block, BlockTraceIds, KeyCost, SearchSections, SplitIds};
 pub use rollup_columns::{RollupColumns, RollupRow, RollupValueVisitor};

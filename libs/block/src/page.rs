@@ -53,32 +53,11 @@ pub(crate) use self::write::{PageSpan, PageTrace, PagesWriter};
 use crate::encoding::codec::SectionReader;
 use crate::error::BlockError;
 use crate::format::footer::FormatVersion;
+use crate::format::page_entry::PageEntry;
 use crate::format::services::ServiceDictionary;
 
 const PAGE: &str = "page";
 const DIRECTORY: &str = "page directory";
-
-/// An entry of the page directory.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct PageEntry {
-    /// The ID of its first trace.
-    pub first_trace: TraceId,
-    /// Its first row.
-    pub first_row: u32,
-    /// How many rows it has.
-    pub rows: u32,
-    /// The ordinal of its first trace in the trace table.
-    pub first_ordinal: u32,
-    /// The page's bytes, counted from the beginning of the block.
-    pub bytes: Range<u64>,
-    /// The bytes of its columns, counted from the beginning of the block.
-    pub columns: Range<u64>,
-    /// The total size of its spans as OTLP.
-    pub raw_length: u32,
-    pub(crate) version: FormatVersion,
-    pub(crate) crc32c: u32,
-    pub(crate) columns_crc32c: u32,
-}
 
 /// The output of [`PagesWriter`].
 pub(crate) struct PageSections {

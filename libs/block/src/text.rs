@@ -32,3 +32,9 @@ enum MatchCertainty {
     Possible,
     Certain,
 }
+
+/// A word with fewer characters is opaque only if it contains a placeholder.
+const OPAQUE_CHARS_MIN: usize = 16;
+
+/// The length of the inner groups of a UUID, which often have no digit.
+const UUID_GROUP_CHARS: usize = 4;

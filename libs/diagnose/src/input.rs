@@ -1,11 +1,13 @@
 //! What a diagnosis is asked, and what it works on.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
-use clew_rollup::{Minute, PeerDirectory, Rollup, ServiceScope};
+use clew_rollup::{
+    DurationHistogram, Minute, PeerDirectory, Rollup, ServiceIdentity, ServiceScope,
+};
 
-use crate::detect::backlog::{LagHistory, QueueEdge};
 use crate::diagnosis::Symptom;
 use crate::segments::TimeSegment;
 
@@ -71,4 +73,39 @@ pub struct DiagnosisInput {
     /// The current minute. `None` if the rollups are those of a sample of traces, whose counts say
     /// nothing about traffic.
     pub now: Option<Minute>,
+}
+
+/// The messages from one source to one consumer.
+#[derive(Debug, Clone, PartialEq)]
+pub struct QueueEdge {
+    /// The queue if the edge is linked, and otherwise the producer.
+    pub source: ServiceIdentity,
+    pub consumer: ServiceIdentity,
+    /// Whether the consumers' spans are in other traces than the producers'. Rollups then lack the
+    /// lag.
+    pub is_linked: bool,
+    /// The first minute of each step with consumers' spans, and their number. In ascending order.
+    pub messages: Vec<(Minute, u64)>,
+}
+
+impl QueueEdge {
+    /// The number of consumers' spans in some minutes.
+    pub fn count(&self, minutes: &Range<Minute>) -> u64 {
+        self.messages.iter().filter(|(minute, _)| minutes.contains(minute)).map(|of| of.1).sum()
+    }
+
+    /// The range from the first to the last minute with messages.
+    pub fn extent(&self) -> Range<Minute> {
+        let ends = self.messages.first().zip(self.messages.last());
+        ends.map_or(0..0, |(first, last)| first.0..last.0.saturating_add(1))
+    }
+}
+
+/// How long the messages of an edge waited, by the minute in which they were consumed. It may be a
+/// sample.
+#[derive(Debug, Clone, Default)]
+pub struct LagHistory {
+    pub(crate) lags: BTreeMap<Minute, DurationHistogram>,
+    /// The usual distance between its minutes.
+    pub step: u32,
 }

@@ -28,7 +28,7 @@ pub mod thresholds;
 mod watch;
 
 use clew_rollup::ServiceSet;
-pub use detect::backlog::{LagHistory, QueueBacklog, QueueEdge};
+pub use detect::backlog::QueueBacklog;
 pub use diagnosis::{
     AffectedRequests, Cause, CauseExtent, CauseKind, CauseUnit, Diagnosis, EndpointName,
     FailureRule, HarmLevel, RequestChange, RequestMetric, RequestMetricSeries, RequestOverview,
@@ -40,7 +40,7 @@ pub use evidence::{
     SpanObservation, add_evidence, candidate_query, note_shared_hosts, observe, suspect_query,
 };
 pub use harm::{Harm, Urgency, delay_harm, lag_harm};
-pub use input::{DiagnosisInput, DiagnosisQuery, SegmentRollup};
+pub use input::{DiagnosisInput, DiagnosisQuery, LagHistory, QueueEdge, SegmentRollup};
 pub use report::headline_of;
 pub use segments::{COARSE_STEPS_MAX, TimeSegment};
 pub use stats::is_significant_rise;

@@ -7,11 +7,11 @@ use std::sync::Arc;
 
 use clew_rollup::{Minute, ServiceIdentity, ServiceSet};
 
-use crate::detect::backlog::{QueueEdge, find_queue_edges};
+use crate::detect::backlog::find_queue_edges;
 use crate::detect::failures::{doubtful_score, lasting_failures, lasting_totals};
 use crate::detect::{CauseCandidate, detect};
 use crate::diagnosis::Symptom;
-use crate::input::{DiagnosisInput, DiagnosisQuery, SegmentRollup};
+use crate::input::{DiagnosisInput, DiagnosisQuery, QueueEdge, SegmentRollup};
 use crate::parallel::join;
 use crate::rank::urgency;
 use crate::segments::TimeSegment;

@@ -6,10 +6,10 @@ use std::sync::Arc;
 use clew_rollup::{ConnectionType, Minute, Rollup, RollupSeries, ServiceSet, service_hash};
 
 use crate::attribute::attribute;
-use crate::detect::backlog::{QueueEdge, find_queue_edges};
+use crate::detect::backlog::find_queue_edges;
 use crate::detect::detect;
 use crate::diagnosis::Cause;
-use crate::input::{DiagnosisInput, DiagnosisQuery, SegmentRollup};
+use crate::input::{DiagnosisInput, DiagnosisQuery, QueueEdge, SegmentRollup};
 use crate::rank::rank_all;
 use crate::report::describe;
 use crate::stats::{ratio, to_f64};

@@ -12,7 +12,6 @@ mod template;
 
 use std::time::Duration;
 
-pub use self::attach::AttachedLogs;
 pub use self::dropped::{
     DROPPED_MARK, cap_records, drop_orphans, empty_carrier, mark_dropped, marked_carrier, priority,
 };
@@ -200,3 +199,12 @@ pub fn placeholder_trace(carriers: &Trace) -> Option<Trace> {
 
 #[cfg(test)]
 mod tests;
+
+/// What [`Trace::attach_logs`] did with the records.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct AttachedLogs {
+    pub attached: u64,
+    /// Records beyond the cap. From [`DROPPED_COUNT_MAX`] on, there may
+    /// have been more.
+    pub dropped: u64,
+}

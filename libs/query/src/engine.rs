@@ -10,6 +10,7 @@ use clew_runtime::{Clock, TaskSpawner};
 use crate::QueryError;
 use crate::search::deadline::SearchDeadline;
 use crate::source::SpanSource;
+use crate::source::info::PROBE_BYTES_PER_SPAN;
 
 /// Limits on the work of one query at one leaf.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -61,12 +62,6 @@ const CONCURRENCY_FACTOR_MAX: usize = 32;
 
 /// The memory for reading a source, apart from what grows with its spans.
 const SOURCE_OVERHEAD_BYTES: u64 = 256 << 10;
-
-/// The memory for each span of a source whose tail is read, or whose index is probed.
-pub(crate) const PROBE_BYTES_PER_SPAN: u64 = 8;
-
-/// The same if columns are read.
-pub(crate) const COLUMN_BYTES_PER_SPAN: u64 = 48;
 
 impl QueryLimits {
     /// How many of these sources to read concurrently. A cold query mostly waits for the bucket, so

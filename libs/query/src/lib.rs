@@ -61,13 +61,15 @@ pub use search::merge::{merge_search, merge_traces};
 pub use search::order::{SearchAfter, SearchPage, SortField, SortOrder};
 pub use search::search_traces;
 pub use search::trace_match::{multiply_weights, to_any_value};
-pub use select::candidates::{CandidateTrace, SelectedTraces, TraceSelection, TraceTest};
+pub use select::candidate_trace::CandidateTrace;
+pub use select::candidates::{SelectedTraces, TraceSelection, TraceTest};
+pub use source::SpanSource;
 pub use source::block::{
     BlockCache, BlockLocation, BlockReader, BlockSource, DiskCache, DiskCacheOptions,
 };
 pub use source::head::TableSource;
 pub use source::head::rollup::{SettledRollup, TableRows};
-pub use source::{SourceInfo, SpanSource};
+pub use source::info::SourceInfo;
 pub use split::fetch::{FetchedTraces, add_weights, fetched_bytes};
 
 pub use split::ranking::SplitCandidateQueue;

@@ -5,6 +5,7 @@
 //! that read neither events nor phrases do none of this.
 
 mod join;
+mod matches;
 mod plan;
 
 use std::sync::Arc;
@@ -12,7 +13,7 @@ use std::sync::Arc;
 use clew_model::Trace;
 use clew_runtime::memory_budget;
 
-pub(crate) use self::join::{JoinedLogs, LogMatches};
+pub(crate) use self::matches::{JoinedLogs, LogMatches};
 pub use self::plan::LogPlan;
 use crate::memory_size::traces_bytes;
 use crate::select::candidates::TraceSelection;

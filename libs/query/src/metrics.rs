@@ -8,6 +8,8 @@
 //! end.
 
 mod accumulator;
+mod count_scaler;
+mod rollup_selection;
 
 mod bucket;
 mod cells;
@@ -57,12 +59,11 @@ pub(crate) use self::rows::aggregate_source;
 use self::spans::aggregate_trace;
 pub(crate) use self::stored_values::{MissingValues, StoredColumn};
 use crate::QueryError;
-use crate::engine::{
-    COLUMN_BYTES_PER_SPAN, LeafOutcome, QueryEngine, QueryMeter, add_inspected, failures,
-};
+use crate::engine::{LeafOutcome, QueryEngine, QueryMeter, add_inspected, failures};
 use crate::memory_size::traces_bytes;
 use crate::search::trace_match::TraceEvalError;
 use crate::source::block::MetricsCacheSlot;
+use crate::source::info::COLUMN_BYTES_PER_SPAN;
 use crate::source::{SpanSource, downsampling_weights};
 
 /// One more source is read at a time for this much memory of a partition.

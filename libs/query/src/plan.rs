@@ -18,7 +18,9 @@ pub use self::id_search::{IndexedSearch, may_look_for_id};
 pub(crate) use self::legacy::TagMatcher;
 pub use self::value_selectors::ValueSelector;
 
-use crate::eval::pipeline::{CompiledPipeline, PipelineFilter, fragment_prefilter};
+use crate::eval::pipeline::{
+    CompiledPipeline, PipelineFilter, as_single_filter, fragment_prefilter,
+};
 use crate::eval::sample_weights::SampleWeightSource;
 use crate::metrics::is_local_filter;
 use crate::projection::Projection;
@@ -399,20 +401,6 @@ fn nil_compared_fields<'a>(filter: &'a FieldExpr, absent: &mut Vec<&'a FieldRef>
             }
         }
         _ => {}
-    }
-}
-
-/// The filter of a query that consists of a single one, apart from `select`.
-pub(crate) fn as_single_filter(pipeline: &ast::Pipeline) -> Option<&FieldExpr> {
-    let mut stages =
-        pipeline.stages.iter().filter(|stage| !matches!(stage, PipelineStage::Select(_)));
-    match (stages.next(), stages.next()) {
-        (Some(PipelineStage::Spanset(SpansetExpr::Filter(filter))), None) => {
-            let of_others =
-                filter.fields().iter().any(|field| field.is_parent() || field.is_any_span());
-            (!of_others).then_some(filter)
-        }
-        _ => None,
     }
 }
 

@@ -36,11 +36,10 @@ pub(crate) use self::source_trees::{decoded_span_tree, find_span_trees};
 pub use self::spans::{count_trace, count_trace_with_logs};
 pub use self::sum::RollupSum;
 use crate::QueryError;
-use crate::engine::{
-    COLUMN_BYTES_PER_SPAN, LeafOutcome, QueryEngine, QueryMeter, add_inspected, failures,
-};
+use crate::engine::{LeafOutcome, QueryEngine, QueryMeter, add_inspected, failures};
 use crate::memory_size::traces_bytes;
 use crate::source::SpanSource;
+use crate::source::info::COLUMN_BYTES_PER_SPAN;
 use crate::split::fetch::FetchedTraces;
 use crate::split::split_set::{SplitSet, decode_ids, encode_ids};
 

@@ -1,5 +1,6 @@
 //! Finds the traces of one source that may match, from its index. Heads and blocks share this code.
 
+pub(crate) mod candidate_trace;
 pub(crate) mod candidates;
 pub(crate) mod events;
 #[cfg(test)]
@@ -19,7 +20,8 @@ mod top_traces;
 use clew_block::{BlockError, RowSet};
 use clew_model::{TimeRange, UnixNanos};
 
-use self::candidates::{CandidateTrace, SelectedTraces, TraceSelection};
+use self::candidate_trace::CandidateTrace;
+use self::candidates::{SelectedTraces, TraceSelection};
 pub(crate) use self::index::{FilterRows, IndexReader, RowIndex, TraceRows};
 pub(crate) use self::matching::{MatchingRows, matching_rows};
 pub(crate) use self::row_matcher::{RowMatcher, RowMatches};

@@ -6,12 +6,13 @@
 
 pub(crate) mod block;
 pub(crate) mod head;
+pub(crate) mod info;
 
 use std::sync::Arc;
 
 use async_trait::async_trait;
 use clew_block::RowSet;
-use clew_model::{TimeRange, Trace, TraceId, UnixNanos};
+use clew_model::{Trace, TraceId};
 use clew_proto::query::v1::FoundTrace;
 use clew_rollup::RollupOptions;
 use clew_traceql::plan::AttributeScope;
@@ -19,35 +20,16 @@ use clew_traceql::value::Static;
 use futures::FutureExt;
 
 use self::block::BlockSource;
+use self::info::SourceInfo;
 use crate::metrics::{MetricsPlan, SourceMetrics};
 use crate::plan::SearchPlan;
 use crate::projection::Projection;
 use crate::rollup::{IndexRollup, RollupPlan, RollupSum, SourceSpanTrees};
-use crate::select::candidates::{CandidateTrace, SelectedTraces, TraceSelection, TraceTest};
+use crate::select::candidate_trace::CandidateTrace;
+use crate::select::candidates::{SelectedTraces, TraceSelection, TraceTest};
 use crate::split::split_set::trace_ids;
 use crate::tags::TagField;
 use crate::{QueryError, SplitSet};
-
-/// What is known about a source without reading it.
-#[derive(Debug, Clone)]
-pub struct SourceInfo {
-    /// Names the source in errors: the object's key, or the shard.
-    pub name: Arc<str>,
-    pub spans: u64,
-    /// Number of traces with spans in the source.
-    pub traces: u64,
-    pub bytes: u64,
-    /// No span starts before this.
-    pub min_time: UnixNanos,
-    /// No span starts or ends after this.
-    pub max_time: UnixNanos,
-}
-
-impl SourceInfo {
-    pub(crate) fn overlaps(&self, range: TimeRange) -> bool {
-        range.overlaps(self.min_time, self.max_time)
-    }
-}
 
 /// The spans of one tenant in a block, or in a head up to some log index.
 #[async_trait]

@@ -36,7 +36,7 @@ use crate::engine::{LeafOutcome, QueryEngine, QueryMeter, failures};
 use crate::eval::trace_view::{TraceView, span_values};
 use crate::memory_size::decoded_bytes;
 use crate::search::trace_match::TraceEvalError;
-use crate::select::candidates::CandidateTrace;
+use crate::select::candidate_trace::CandidateTrace;
 use crate::source::SpanSource;
 use crate::split::split_set::{SplitSet, decode_ids, encode_ids};
 

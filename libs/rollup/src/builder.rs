@@ -43,18 +43,9 @@ use crate::projection::NameCache;
 use crate::rollup::Rollup;
 use crate::selection::{RollupSelection, ServiceSet};
 use crate::series::{
-    CallSide, ConnectionType, LONG_SPAN_NANOS, NamePrecision, SeriesTiming, TEXT_BYTES_MAX,
+    CallSide, ConnectionType, LONG_SPAN_NANOS, NamePrecision, SeriesTiming, truncate_text,
 };
 use crate::span::{RollupSpan, ServiceId, StringId};
-
-/// Cuts a name where rollups do.
-pub fn truncate_text(text: &str) -> &str {
-    if text.len() <= TEXT_BYTES_MAX {
-        return text;
-    }
-    let end = (0..=TEXT_BYTES_MAX).rev().find(|end| text.is_char_boundary(*end));
-    &text[..end.unwrap_or(0)]
-}
 
 /// A series with numbers instead of names.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -207,7 +198,7 @@ impl RollupBuilder {
         }
     }
 
-    /// The number for a string, of which only the first [`TEXT_BYTES_MAX`] bytes count.
+    /// The number for a string, of which only the first [`crate::TEXT_BYTES_MAX`] bytes count.
     pub fn intern_text(&mut self, text: &str) -> StringId {
         self.intern_whole(truncate_text(text))
     }

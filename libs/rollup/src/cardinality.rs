@@ -13,10 +13,9 @@ use crate::dimensions;
 use crate::families::SeriesFamily::{
     self, Calls, Failures, Gaps, Operations, OwnTimes, Peers, Requests, Usage,
 };
-use crate::ids::replace_ids_in;
 use crate::keys::{NAMES_MAX, SeriesKey, SeriesNames, SeriesShape};
 use crate::projection::{overflow_name, without_failure_class, without_names};
-use crate::rollup::Rollup;
+use crate::rollup::{Rollup, replace_ids_in};
 use crate::selection::{RollupSelection, SpanClock};
 use crate::series::{CallSide, NamePrecision, OVERFLOW_NAME, SeriesTiming};
 

@@ -1,39 +1,18 @@
-//! The series of failures, and what a builder needs to count them.
-
-use std::sync::Arc;
+//! Lists the failures in a rollup, and has what a builder needs to count them.
 
 use clew_model::otlp::SpanView;
 use clew_model::semconv::{
-    self, CountingRules, ErrorFingerprint, LogRecordDigest, ResourceAttributes, SpanErrorDigest,
+    self, CountingRules, LogRecordDigest, ResourceAttributes, SpanErrorDigest,
 };
 use clew_model::{SpanId, Trace, TraceId};
 
-use crate::builder::truncate_text;
 use crate::codec::RollupCell;
-use crate::dimensions::Dimensions;
 use crate::families::SeriesFamily;
-use crate::identity::{RequestClass, ServiceIdentity};
 use crate::keys::{SeriesShape, ServiceCache};
 use crate::minute::Minute;
 use crate::rollup::Rollup;
+use crate::series::{FailureSeries, truncate_text};
 use crate::stats::SeriesStats;
-
-/// Failures that began in the same operation, with the same error.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub struct FailureSeries {
-    /// If the root of the trace is missing, the topmost span above the failure stands in for it.
-    pub class: RequestClass,
-    pub service: ServiceIdentity,
-    pub operation: Arc<str>,
-    /// The server that was called and sent no span, or empty.
-    pub peer: Arc<str>,
-    /// `None` if the series exceeded a limit.
-    pub fingerprint: Option<ErrorFingerprint>,
-    /// The version of the service, or empty.
-    pub version: Arc<str>,
-    /// Only the sampling weight.
-    pub dimensions: Dimensions,
-}
 
 /// A series with up to this many failures is rare.
 const RARE_FAILURES_MAX: u64 = 3;
@@ -63,23 +42,6 @@ impl Rollup {
             cells.iter().for_each(|(minute, _, stats)| visit(series.as_ref(), *minute, stats));
         }
     }
-}
-
-/// A fingerprint and a version as one name of a series.
-pub(crate) fn error_name(fingerprint: Option<ErrorFingerprint>, version: &str) -> String {
-    fingerprint
-        .map(|fingerprint| format!("{fingerprint} {}", truncate_text(version)))
-        .unwrap_or_default()
-}
-
-/// The [`error_name`] of the same fingerprint with an empty version.
-pub(crate) fn without_version(name: &str) -> &str {
-    name.split_inclusive(' ').next().unwrap_or_default()
-}
-
-pub(crate) fn split_error_name(name: &str) -> (Option<ErrorFingerprint>, &str) {
-    let (fingerprint, version) = name.split_once(' ').unwrap_or_default();
-    (ErrorFingerprint::parse(fingerprint), version)
 }
 
 #[derive(Debug)]

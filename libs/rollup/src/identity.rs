@@ -9,8 +9,8 @@ use clew_traceql::conditions::{
     all_of, any_of, environment_equals, equals, namespace_equals, peer_fields, service_equals,
 };
 
-use crate::builder::truncate_text;
 use crate::ids::id_pattern;
+use crate::series::truncate_text;
 
 /// Stands between the namespace and the environment in a [qualifier].
 const SEPARATOR: &str = "\u{1f}@";

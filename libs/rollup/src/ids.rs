@@ -2,11 +2,8 @@
 //! series.
 
 use std::borrow::Cow;
-use std::sync::Arc;
 
 use clew_traceql::conditions::escape_regex;
-
-use crate::keys::{SeriesKey, SeriesNames};
 
 /// The operations of generative AI, which the conventions name `{operation} {model}`.
 const MODEL_OPERATIONS: [&str; 4] = ["chat", "text_completion", "embeddings", "generate_content"];
@@ -124,24 +121,6 @@ fn is_version(token: &str) -> bool {
         && name.iter().any(|word| digit_runs(word).next().is_some())
         && name.iter().all(is_dotted_version)
         && loose_digits <= 2
-}
-
-/// Replaces IDs in the operations of the selected services, which are given by the numbers of their
-/// names.
-pub(crate) fn replace_ids_in(
-    mut key: SeriesKey,
-    names: &mut SeriesNames,
-    is_selected: impl Fn(u32) -> bool,
-) -> SeriesKey {
-    for (operation, service) in key.shape.operations() {
-        if is_selected(key.names[*service]) {
-            if let Cow::Owned(pattern) = stored_pattern(&names[key.names[*operation]]) {
-                key.names[*operation] = names.intern(Arc::from(pattern));
-            }
-            key.mark_pattern(names.all());
-        }
-    }
-    key
 }
 
 #[cfg(test)]

@@ -10,12 +10,12 @@ use hashbrown::HashMap;
 
 pub(crate) use self::table::SeriesKeys;
 use crate::dimensions::Dimensions;
-use crate::failures::{FailureSeries, error_name, split_error_name};
 use crate::families::SeriesFamily;
 use crate::identity::{RequestClass, RequestKind, ServiceIdentity};
 use crate::interner::Interner;
 use crate::series::{
-    CallSide, ConnectionType, NamePrecision, RollupSeries, SeriesDetail, SeriesTiming,
+    CallSide, ConnectionType, FailureSeries, NamePrecision, RollupSeries, SeriesDetail,
+    SeriesTiming, error_name, split_error_name,
 };
 use crate::usage::UsageItem;
 

@@ -45,17 +45,17 @@ mod tail_sampling;
 mod usage;
 
 pub use buckets::effective_threshold;
+pub use builder::RollupBuilder;
 pub use builder::attributes::{AttributeColumns, RollupField, RollupResource};
 pub use builder::dimension_cache::InternedValue;
 pub use builder::failures::FailureOrigin;
 pub use builder::idle::IdlePeriods;
 pub use builder::roles::TraceRoles;
-pub use builder::{RollupBuilder, truncate_text};
 pub use cardinality::{CardinalityLimits, ServiceOverflow};
 pub use codec::input::RollupDecodeError;
 pub use dimensions::{DEFAULT_DIMENSIONS, DIMENSIONS_MAX, Dimensions};
 pub use exemplars::{FailureExemplar, FailureExemplars};
-pub use failures::{FailureSeries, TraceErrors};
+pub use failures::TraceErrors;
 pub use families::{FamilySet, SeriesFamily};
 pub use filter::{MatchCount, RollupFilter};
 pub use histogram::DurationHistogram;
@@ -68,8 +68,8 @@ pub use peers::PeerDirectory;
 pub use rollup::Rollup;
 pub use selection::{RollupSelection, ServiceSet, SpanClock, service_hash};
 pub use series::{
-    CallSide, ConnectionType, LONG_SPAN_NANOS, NamePrecision, OVERFLOW_NAME, RollupSeries,
-    SeriesDetail, SeriesTiming, TEXT_BYTES_MAX, USER_SERVICE,
+    CallSide, ConnectionType, FailureSeries, LONG_SPAN_NANOS, NamePrecision, OVERFLOW_NAME,
+    RollupSeries, SeriesDetail, SeriesTiming, TEXT_BYTES_MAX, USER_SERVICE, truncate_text,
 };
 pub use span::{RollupParent, RollupSpan, ServiceId, SpanTraits, StringId, UninstrumentedPeer};
 pub use span_trees::{LinkedSpan, SpanTrees};

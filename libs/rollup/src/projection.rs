@@ -4,11 +4,10 @@
 use std::sync::Arc;
 
 use crate::dimensions;
-use crate::failures::without_version;
 use crate::identity::split_qualifier;
 use crate::keys::{SeriesKey, SeriesNames, SeriesShape};
 use crate::selection::{RollupSelection, SpanClock};
-use crate::series::{NamePrecision, OVERFLOW_NAME, SeriesTiming};
+use crate::series::{NamePrecision, OVERFLOW_NAME, SeriesTiming, without_version};
 use crate::usage::UsageItem;
 
 pub(crate) struct Projection<'a> {

@@ -1,14 +1,16 @@
 //! The stats of series by minute.
 
+use std::borrow::Cow;
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, HashMap};
 use std::ops::Range;
+use std::sync::Arc;
 
 use crate::cells::{PositionTable, SeriesCells};
 use crate::families::SeriesFamily;
 use crate::histogram::{DurationHistogram, HistogramCoarsener};
 use crate::identity::{ServiceScope, split_qualifier};
-use crate::ids::replace_ids_in;
+use crate::ids::stored_pattern;
 use crate::interner::Interner;
 use crate::keys::{SeriesKey, SeriesKeys, SeriesNames, SeriesShape};
 use crate::minute::Minute;
@@ -60,6 +62,11 @@ impl Rollup {
                 }
             }
         }
+    }
+
+    /// Adds a rollup of usage. Unlike [`Rollup::merge`], it never changes the names of operations.
+    pub fn add_usage(&mut self, usage: Rollup) {
+        self.merge(Rollup { without_ids: self.without_ids, ..usage });
     }
 
     /// Replaces the key of each series, or removes the series. Those that become equal are added up.
@@ -327,4 +334,22 @@ impl PartialEq for Rollup {
         });
         self.without_ids == other.without_ids && own.eq(others)
     }
+}
+
+/// Replaces IDs in the operations of the selected services, which are given by the numbers of their
+/// names.
+pub(crate) fn replace_ids_in(
+    mut key: SeriesKey,
+    names: &mut SeriesNames,
+    is_selected: impl Fn(u32) -> bool,
+) -> SeriesKey {
+    for (operation, service) in key.shape.operations() {
+        if is_selected(key.names[*service]) {
+            if let Cow::Owned(pattern) = stored_pattern(&names[key.names[*operation]]) {
+                key.names[*operation] = names.intern(Arc::from(pattern));
+            }
+            key.mark_pattern(names.all());
+        }
+    }
+    key
 }

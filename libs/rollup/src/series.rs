@@ -2,10 +2,9 @@
 
 use std::sync::Arc;
 
-use clew_model::semconv::PeerKind;
+use clew_model::semconv::{ErrorFingerprint, PeerKind};
 
 use crate::dimensions::Dimensions;
-use crate::failures::FailureSeries;
 use crate::families::SeriesFamily;
 use crate::identity::{RequestClass, ServiceIdentity};
 use crate::stats::SeriesStats;
@@ -268,4 +267,47 @@ impl RollupSeries {
             RollupSeries::Other(family) => *family,
         }
     }
+}
+
+/// Cuts a name where rollups do.
+pub fn truncate_text(text: &str) -> &str {
+    if text.len() <= TEXT_BYTES_MAX {
+        return text;
+    }
+    let end = (0..=TEXT_BYTES_MAX).rev().find(|end| text.is_char_boundary(*end));
+    &text[..end.unwrap_or(0)]
+}
+
+/// Failures that began in the same operation, with the same error.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub struct FailureSeries {
+    /// If the root of the trace is missing, the topmost span above the failure stands in for it.
+    pub class: RequestClass,
+    pub service: ServiceIdentity,
+    pub operation: Arc<str>,
+    /// The server that was called and sent no span, or empty.
+    pub peer: Arc<str>,
+    /// `None` if the series exceeded a limit.
+    pub fingerprint: Option<ErrorFingerprint>,
+    /// The version of the service, or empty.
+    pub version: Arc<str>,
+    /// Only the sampling weight.
+    pub dimensions: Dimensions,
+}
+
+/// A fingerprint and a version as one name of a series.
+pub(crate) fn error_name(fingerprint: Option<ErrorFingerprint>, version: &str) -> String {
+    fingerprint
+        .map(|fingerprint| format!("{fingerprint} {}", truncate_text(version)))
+        .unwrap_or_default()
+}
+
+/// The [`error_name`] of the same fingerprint with an empty version.
+pub(crate) fn without_version(name: &str) -> &str {
+    name.split_inclusive(' ').next().unwrap_or_default()
+}
+
+pub(crate) fn split_error_name(name: &str) -> (Option<ErrorFingerprint>, &str) {
+    let (fingerprint, version) = name.split_once(' ').unwrap_or_default();
+    (ErrorFingerprint::parse(fingerprint), version)
 }

@@ -6,7 +6,6 @@ use clew_model::translated::logs::SEVERITY_TEXT;
 use clew_model::wire::{ProtobufReader, bytes_field_len};
 
 use crate::histogram::DurationHistogram;
-use crate::rollup::Rollup;
 use crate::stats::SeriesStats;
 
 /// What a series of usage counts.
@@ -115,12 +114,5 @@ impl SeriesStats {
         self.count = self.count.saturating_add(count);
         self.bytes = self.bytes.saturating_add(bytes);
         self.durations = DurationHistogram::count_only(self.count);
-    }
-}
-
-impl Rollup {
-    /// Adds a rollup of usage. Unlike [`Rollup::merge`], it never changes the names of operations.
-    pub fn add_usage(&mut self, usage: Rollup) {
-        self.merge(Rollup { without_ids: self.without_ids, ..usage });
     }
 }

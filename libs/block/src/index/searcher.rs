@@ -11,10 +11,11 @@ use clew_traceql::plan::{
 };
 use clew_traceql::value::Static;
 
+use super::column_reader::BlockColumns;
 use super::keys::BlockKeys;
 use super::postings::Postings;
 use super::{AttributeIndex, IndexPart, LoadedIndexParts, OpenIndexPart};
-use crate::columns::{BlockColumns, ParentLocation};
+use crate::columns::ParentLocation;
 use crate::error::BlockError;
 use crate::format::services::ServiceDictionary;
 use crate::format::trace_table::TraceTable;

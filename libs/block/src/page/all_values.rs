@@ -8,8 +8,9 @@ use clew_traceql::plan::AttributeScope;
 use super::fields::PageFields;
 use super::read_values::FieldValues;
 use super::shapes::{FieldEncoding, ShapeField};
-use super::{BlockRecords, PageEntry, SpanPage};
+use super::{BlockRecords, SpanPage};
 use crate::error::BlockError;
+use crate::format::page_entry::PageEntry;
 use crate::skip_index::terms::{EVENT_NAME, NAME, STATUS_MESSAGE};
 
 /// Field numbers of a span in OTLP.

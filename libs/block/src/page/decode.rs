@@ -14,10 +14,11 @@ use super::fields::PageFields;
 use super::read_values::{FieldValues, IntColumnReader, StringColumnReader};
 use super::row_shapes::RowShapes;
 use super::shapes::{FieldEncoding, SpanShapes};
-use super::{BlockRecords, PAGE, PageEntry};
+use super::{BlockRecords, PAGE};
 use crate::columns::ColumnChunk;
 use crate::encoding::codec::to_u32;
 use crate::error::BlockError;
+use crate::format::page_entry::PageEntry;
 use crate::index::{IndexPartContent, OpenIndexPart};
 use crate::rowset::row_set::RowSet;
 

@@ -7,9 +7,10 @@ use super::assemble::PageTraceRows;
 use super::read_values::{FieldValues, IntColumnReader, StreamReaders, StringColumnReader};
 use super::row_shapes::RowShapes;
 use super::shapes::ColumnType;
-use super::{BlockRecords, PAGE, PageEntry};
+use super::{BlockRecords, PAGE};
 use crate::encoding::codec::{Decompressor, SectionReader, verify_checksum};
 use crate::error::BlockError;
+use crate::format::page_entry::PageEntry;
 
 /// The content of a page, without what the columns section has.
 pub(super) struct PageFields {

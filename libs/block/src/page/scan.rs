@@ -10,11 +10,12 @@ use clew_traceql::plan::{AttributeScope, FieldCondition, Intrinsic, ScopedField}
 use regex::Regex;
 use regex_syntax::hir::{Dot, Hir, HirKind, Look};
 
+use super::BlockRecords;
 use super::fields::PageFields;
 use super::read_values::FieldValues;
 use super::shapes::{FieldEncoding, ShapeField, SpanShapes};
-use super::{BlockRecords, PageEntry};
 use crate::error::BlockError;
+use crate::format::page_entry::PageEntry;
 use crate::rowset::row_set::{LookupResult, RowSet};
 use crate::text::TextPattern;
 

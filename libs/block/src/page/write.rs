@@ -7,18 +7,19 @@ use clew_model::wire::put_varint;
 use hashbrown::HashTable;
 
 use self::interned::ShapeMapping;
+use super::PageSections;
 use super::interned::StoredSpan;
 use super::shapes::{ColumnType, ShapeField, SpanShapes, SpanShapesBuilder};
 use super::shred::{ColumnarFields, ShreddedSpan, ShreddedValue};
 use super::value_dictionary::ValueDictionaryWriter;
 use super::values::{PageStreams, StringColumnWriter, write_ints};
-use super::{PageEntry, PageSections};
 use crate::columns::{ColumnRow, ColumnsWriter, ParentLocation};
 use crate::encoding::codec::{DECOMPRESSED_BYTES_MAX, to_u32};
 use crate::encoding::compare::bytes_equal;
 use crate::encoding::hash::table_hash;
 use crate::error::BlockError;
 use crate::format::footer::FormatVersion;
+use crate::format::page_entry::PageEntry;
 use crate::term::store::TermOrdinal;
 use crate::writer::BlockOptions;
 

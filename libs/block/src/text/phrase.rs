@@ -1,9 +1,8 @@
 //! A literal of a regular expression, as the tokens that a template has if its text contains it.
 
-use super::MatchCertainty;
 use super::budget::{BudgetExhausted, LookupBudget};
-use super::template::{OPAQUE_CHARS_MIN, UUID_GROUP_CHARS};
 use super::tokenizer::{HEX_PLACEHOLDER, OPAQUE_PLACEHOLDER, is_word_char};
+use super::{MatchCertainty, OPAQUE_CHARS_MIN, UUID_GROUP_CHARS};
 
 /// Further tokens of a literal are not looked up.
 const TOKENS_MAX: usize = 64;

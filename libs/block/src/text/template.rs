@@ -8,7 +8,7 @@ use hashbrown::HashTable;
 use super::budget::LookupBudget;
 use super::query::TextQuery;
 use super::tokenizer::{HEX_PLACEHOLDER, OPAQUE_PLACEHOLDER, TokenIter, is_word_char, word_length};
-use super::{MatchCertainty, TextPattern};
+use super::{MatchCertainty, OPAQUE_CHARS_MIN, TextPattern, UUID_GROUP_CHARS};
 use crate::encoding::codec::to_u32;
 use crate::encoding::hash::table_hash;
 use crate::rowset::row_set::{LookupResult, RowSet};
@@ -26,14 +26,8 @@ const TEMPLATE_OVERHEAD_BYTES: usize = 48;
 /// If the templates of a key in a head are larger, it is cheaper to run an expression on its spans.
 const HEAD_SCAN_BYTES_MAX: usize = 1 << 20;
 
-/// A word with fewer characters is opaque only if it contains a placeholder.
-pub(super) const OPAQUE_CHARS_MIN: usize = 16;
-
 /// Longer words are opaque.
 const WORD_BYTES_MAX: usize = 64;
-
-/// The length of the inner groups of a UUID, which often have no digit.
-pub(super) const UUID_GROUP_CHARS: usize = 4;
 
 /// The template of texts that are not indexed, and so may match anything.
 const UNINDEXED: u32 = u32::MAX;

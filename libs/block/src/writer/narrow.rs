@@ -8,8 +8,8 @@ use crate::columns::open_chunks;
 use crate::columns::quantized_duration::QuantizedDuration;
 use crate::columns::start_seconds::StartSecondsWriter;
 use crate::error::BlockError;
+use crate::format::page_entry::PageEntry;
 use crate::format::trace_table::TraceTableInput;
-use crate::page::PageEntry;
 
 pub(super) struct NarrowColumns {
     pub(super) seconds: Vec<u8>,

@@ -11,10 +11,10 @@ use clew_rollup::{
 use super::errors::BlockErrors;
 use crate::columns::{ColumnChunk, ParentLocation, UnpackedRows};
 use crate::error::BlockError;
+use crate::format::page_entry::PageEntry;
 use crate::format::records::RecordInterner;
 use crate::format::trace_table::TraceTableInput;
 use crate::index::MappedTermStore;
-use crate::page::PageEntry;
 use crate::rollup_columns::{RollupColumns, RollupRow, visit_rollup_values};
 use crate::term::KeyScope;
 

@@ -6,12 +6,12 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use clew_rollup::{DurationHistogram, MINUTE_NANOS, Minute, ServiceIdentity};
+use clew_rollup::{DurationHistogram, MINUTE_NANOS, Minute};
 
 use super::CauseCandidate;
 use crate::diagnosis::{CauseKind, CauseUnit};
 use crate::harm::lag_harm;
-use crate::input::{DiagnosisInput, DiagnosisQuery};
+use crate::input::{DiagnosisInput, DiagnosisQuery, LagHistory, QueueEdge};
 use crate::stats::{
     FaultPeriod, NANOS_PER_MS, Proportion, median, ratio, score_needed, to_count, to_f64, top,
 };
@@ -29,32 +29,6 @@ const LATE_GROWTH_MIN: f64 = 2.0;
 
 /// Shows the lag if only a part of the messages is late.
 const TAIL_QUANTILE: f64 = 1.0 - LATE_SHARE_MIN / 2.0;
-
-/// The messages from one source to one consumer.
-#[derive(Debug, Clone, PartialEq)]
-pub struct QueueEdge {
-    /// The queue if the edge is linked, and otherwise the producer.
-    pub source: ServiceIdentity,
-    pub consumer: ServiceIdentity,
-    /// Whether the consumers' spans are in other traces than the producers'. Rollups then lack the
-    /// lag.
-    pub is_linked: bool,
-    /// The first minute of each step with consumers' spans, and their number. In ascending order.
-    pub messages: Vec<(Minute, u64)>,
-}
-
-impl QueueEdge {
-    /// The number of consumers' spans in some minutes.
-    pub fn count(&self, minutes: &Range<Minute>) -> u64 {
-        self.messages.iter().filter(|(minute, _)| minutes.contains(minute)).map(|of| of.1).sum()
-    }
-
-    /// The range from the first to the last minute with messages.
-    pub fn extent(&self) -> Range<Minute> {
-        let ends = self.messages.first().zip(self.messages.last());
-        ends.map_or(0..0, |(first, last)| first.0..last.0.saturating_add(1))
-    }
-}
 
 /// The lag in milliseconds above which a message is late.
 fn late_threshold(usual_ms: f64) -> f64 {
@@ -182,15 +156,6 @@ impl QueueBacklog {
     pub(crate) fn lag_ms_in(&self, minutes: &Range<Minute>) -> Option<f64> {
         quantile_ms(&self.history.sum(|minute| minutes.contains(minute)), self.quantile)
     }
-}
-
-/// How long the messages of an edge waited, by the minute in which they were consumed. It may be a
-/// sample.
-#[derive(Debug, Clone, Default)]
-pub struct LagHistory {
-    lags: BTreeMap<Minute, DurationHistogram>,
-    /// The usual distance between its minutes.
-    pub step: u32,
 }
 
 /// The messages of one or more minutes.

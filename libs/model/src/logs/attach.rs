@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use super::dropped::is_dropped;
 use super::{
-    ArrivalOrder, DEFAULT_EVENT_NAME, EVENTS, SEQUENCE, SERVICE, SEVERITY_NUMBER,
+    ArrivalOrder, AttachedLogs, DEFAULT_EVENT_NAME, EVENTS, SEQUENCE, SERVICE, SEVERITY_NUMBER,
     UNMATCHED_SPAN_ID, cap_records, copied_name, empty_carrier,
 };
 use crate::Trace;
@@ -19,15 +19,6 @@ use crate::wire::{ProtobufReader, WireError, put_bytes_field, put_varint_field};
 
 const DROPPED_EVENTS_COUNT: u32 = 12;
 const EVENT_ATTRIBUTES: u32 = 3;
-
-/// What [`Trace::attach_logs`] did with the records.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct AttachedLogs {
-    pub attached: u64,
-    /// Records beyond the cap. From [`DROPPED_COUNT_MAX`](super::DROPPED_COUNT_MAX) on, there may
-    /// have been more.
-    pub dropped: u64,
-}
 
 impl Trace {
     /// Adds the records of merged carriers to the events of their spans, in the order of time. A

@@ -15,11 +15,11 @@ mod structural;
 
 use std::sync::Arc;
 
-use clew_traceql::ast::{ArithmeticOp, Relation};
+use clew_traceql::ast::{ArithmeticOp, Pipeline, PipelineStage, Relation, SpansetExpr};
 use clew_traceql::eval::{EventLinkCursor, SpanExpression, SpanFilter, SpanValues};
 use clew_traceql::plan::Prefilter;
 use clew_traceql::value::{CompareOp, Static};
-use clew_traceql::{EvalError, FieldRef};
+use clew_traceql::{EvalError, FieldExpr, FieldRef};
 
 pub(crate) use self::condition::{
     FragmentCondition, TraceCondition, fragment_prefilter, needs_whole_span,
@@ -243,5 +243,19 @@ impl CompiledPipeline {
     ) -> Result<Static, EvalError> {
         let matched = expression.uses_events_or_links().then(|| self.matched_cursor(span));
         expression.value(span, matched.unwrap_or_default())
+    }
+}
+
+/// The filter of a query that consists of a single one, apart from `select`.
+pub(crate) fn as_single_filter(pipeline: &Pipeline) -> Option<&FieldExpr> {
+    let mut stages =
+        pipeline.stages.iter().filter(|stage| !matches!(stage, PipelineStage::Select(_)));
+    match (stages.next(), stages.next()) {
+        (Some(PipelineStage::Spanset(SpansetExpr::Filter(filter))), None) => {
+            let of_others =
+                filter.fields().iter().any(|field| field.is_parent() || field.is_any_span());
+            (!of_others).then_some(filter)
+        }
+        _ => None,
     }
 }

@@ -1,10 +1,10 @@
 //! Joins the log records of a source to its spans, by the columns of both indexes.
 
 use clew_block::{BlockError, LookupResult, RowSet};
-use clew_model::TraceId;
 use clew_traceql::plan::{Prefilter, ScopedField};
 use clew_traceql::value::Static;
 
+use super::matches::{JoinedLogs, LogMatches, LogRecordValues};
 use super::plan::{LogPlan, record_lookup};
 use crate::eval::structure::SpanParent;
 use crate::select::RowIndex;
@@ -12,24 +12,6 @@ use crate::select::events::{combine_lookups, look_up};
 
 /// Stands for the row of a span that is not in the source.
 const NO_ROW: u32 = u32::MAX;
-
-/// What the index of log records has for a query. Its rows are those of relevant records.
-#[derive(Debug, Clone, Default)]
-pub(crate) struct LogMatches {
-    lookups: Vec<(Prefilter, LookupResult)>,
-    values: Vec<LogRecordValues>,
-    /// The trace, the span and the row of each record, in ascending order.
-    records: Vec<(TraceId, [u8; 8], u32)>,
-    row_count: u32,
-}
-
-#[derive(Debug, Clone)]
-struct LogRecordValues {
-    field: ScopedField,
-    rows: Vec<(Static, Vec<u32>)>,
-    /// The records whose value is not in the index.
-    unknown: RowSet,
-}
 
 impl LogMatches {
     /// `parent` returns the parent ID of a carrier.
@@ -129,20 +111,6 @@ fn root_row(spans: &impl RowIndex, trace: u32) -> Option<u32> {
         Some((start, rows.span_id(at)?, rows.row(at)))
     });
     ranks.min()?.map(|(.., row)| row)
-}
-
-/// The records that a query depends on, by the rows of their spans.
-#[derive(Debug, Default)]
-pub(crate) struct JoinedLogs {
-    matches: LogMatches,
-    /// By the row of the record.
-    span_rows: Vec<u32>,
-    /// Records that may belong to several rows, each with the ordinal of its trace.
-    ambiguous: Vec<(u32, u32)>,
-    /// The ordinals of the traces with such records.
-    pub(crate) traces: RowSet,
-    /// Those with a record whose span is not in this source.
-    pub(crate) with_unmatched: Vec<TraceId>,
 }
 
 impl JoinedLogs {

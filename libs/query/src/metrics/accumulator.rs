@@ -9,7 +9,7 @@ use clew_traceql::series::LabelValue;
 use clew_traceql::value::Static;
 use hashbrown::{DefaultHashBuilder, HashTable};
 
-use super::estimate::CountScaler;
+use super::count_scaler::CountScaler;
 use super::partition::GroupPartition;
 use super::sketch::{Distribution, QuantileSketch, SketchBucket};
 use crate::QueryError;

@@ -13,6 +13,7 @@ mod majority;
 mod pending;
 mod resources;
 mod rows;
+pub(super) mod selection;
 mod unindexed_texts;
 mod value;
 
@@ -21,8 +22,7 @@ use std::sync::Arc;
 
 use clew_block::BorrowedValue;
 use clew_traceql::FieldRef;
-use clew_traceql::ast::MetricsFunction;
-use clew_traceql::eval::{SpanFilter, SpanValues};
+use clew_traceql::eval::SpanValues;
 use clew_traceql::plan::{AttributeScope, Intrinsic};
 use clew_traceql::series::LabelValue;
 use clew_traceql::value::Static;
@@ -30,13 +30,10 @@ use clew_traceql::value::Static;
 pub(super) use self::finalize::{finish, prune};
 pub(super) use self::pending::PendingComparisons;
 pub(super) use self::rows::compare_rows;
+use self::selection::CompareSelection;
 use super::accumulator::SeriesAccumulator;
 use super::error::MetricsEvalError;
-use crate::eval::row_filter::RowFilter;
 use crate::eval::trace_view::{SpanRef, to_static};
-
-/// Number of values that a response shows per attribute, unless the query sets it.
-const TOP: usize = 10;
 
 /// Number of values that are kept per attribute until all partial results are merged.
 const VALUES_MAX: usize = 500;
@@ -51,44 +48,6 @@ const INTRINSICS: [(Intrinsic, &str); 4] = [
     (Intrinsic::StatusMessage, "statusMessage"),
     (Intrinsic::Kind, "kind"),
 ];
-
-/// Which spans are selected, and how many values of each attribute are shown.
-#[derive(Debug)]
-pub(crate) struct CompareSelection {
-    filter: SpanFilter,
-    /// The same filter, for an index.
-    rows: RowFilter,
-    /// If set, only spans that start in this range, including both ends, are selected.
-    window: Option<(u64, u64)>,
-    top: usize,
-    /// Fewer values are shown if there would be more series than this.
-    series_max: usize,
-}
-
-impl CompareSelection {
-    pub(super) const fn rows(&self) -> &RowFilter {
-        &self.rows
-    }
-
-    /// `None` if the function is not `compare()`. A `series_max` of 0 sets no limit.
-    pub(super) fn from_function(
-        function: &MetricsFunction,
-        series_max: u32,
-    ) -> Option<CompareSelection> {
-        let MetricsFunction::Compare { selection, top, window } = function else { return None };
-        let filter = SpanFilter::new(selection);
-        let nanos = |time: i64| u64::try_from(time).unwrap_or(0);
-        // Both are zero if the query has no time range.
-        let window = window.filter(|window| *window != (0, 0));
-        Some(CompareSelection {
-            rows: RowFilter::new(selection),
-            filter,
-            window: window.map(|(start, end)| (nanos(start), nanos(end).saturating_sub(1))),
-            top: top.and_then(|top| usize::try_from(top).ok()).unwrap_or(TOP),
-            series_max: if series_max == 0 { usize::MAX } else { series_max as usize },
-        })
-    }
-}
 
 /// Number of sides: the baseline (0) and the selection (1).
 const SIDES: usize = 2;

@@ -16,10 +16,11 @@ use clew_traceql::{AttributeScope, FieldExpr, FieldRef, Static};
 
 use super::PartialMetrics;
 use super::compare::side_of_all_spans;
-use super::from_rollup::{aggregate_cells, group_series, select_rollup};
+use super::from_rollup::{aggregate_cells, group_series};
 use super::plan::MetricsPlan;
+use super::rollup_selection::select_rollup;
 use crate::error::QueryError;
-use crate::plan::as_single_filter;
+use crate::eval::pipeline::as_single_filter;
 
 const ROOT_SPANS: &str = "nestedSetParent < 0";
 
@@ -75,25 +76,6 @@ pub struct MatchedSpans {
     pub of_smallest_group: Option<u64>,
     /// The selection of a comparison.
     pub selected: Option<u64>,
-}
-
-/// Multiplies a sequence of counts. It carries what rounding takes from one over to the next, because
-/// many counts of 1 would otherwise all be rounded the same way.
-#[derive(Debug, Default)]
-pub(super) struct CountScaler {
-    remainder: f64,
-}
-
-impl CountScaler {
-    #[allow(clippy::cast_possible_truncation, reason = "it saturates")]
-    pub(super) fn scale(&mut self, count: u64, factor: f64) -> u64 {
-        if count == 0 {
-            return 0;
-        }
-        let exact = count as f64 * factor + self.remainder;
-        self.remainder = exact - exact.round();
-        exact.round() as u64
-    }
 }
 
 /// What to read for an estimate, and how to count it.
@@ -178,17 +160,5 @@ fn as_operation(series: &RollupSeries) -> RollupSeries {
             precision: NamePrecision::Overflow,
             ..Default::default()
         },
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn small_counts_keep_their_scaled_sum() {
-        let mut scaler = CountScaler::default();
-        let scaled = [1, 1, 0, 1, 1].map(|count| scaler.scale(count, 1.25));
-        assert_eq!(scaled, [1, 2, 0, 1, 1]);
     }
 }

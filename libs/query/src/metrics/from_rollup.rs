@@ -1,15 +1,13 @@
 //! Answers metrics queries from rollups, for whole minutes and the fields that rollups have.
 
-use clew_block::{NO_STEP, StepGrid};
+use clew_block::NO_STEP;
 use clew_model::otlp::round_weight;
 use clew_rollup::{
-    DurationHistogram, FamilySet, Interner, MINUTE_NANOS, Minute, Rollup, RollupFilter,
-    RollupOptions, RollupSelection, RollupSeries, SeriesFamily, SeriesStats,
+    DurationHistogram, Interner, MINUTE_NANOS, Rollup, RollupFilter, RollupOptions,
+    RollupSelection, RollupSeries, SeriesStats,
 };
-use clew_traceql::ast::{MetricsFunction, MetricsQuery};
-use clew_traceql::plan::Intrinsic;
 use clew_traceql::series::LabelValue;
-use clew_traceql::{FieldRef, ScopedField, Static};
+use clew_traceql::{ScopedField, Static};
 
 use super::PartialMetrics;
 use super::accumulator::{FoldOp, SeriesAccumulator};
@@ -17,6 +15,7 @@ use super::bucket::histogram_bucket;
 use super::counted_spans::CountedSpanIds;
 use super::counts::SpanAggregates;
 use super::plan::MetricsPlan;
+use super::rollup_selection::select_rollup;
 use super::rows::SourceMetrics;
 use super::sketch::Distribution;
 use crate::error::QueryError;
@@ -61,17 +60,6 @@ impl PartialMetrics {
     }
 }
 
-/// The part of its rollup from which a block answers on its own. That is only done for counts:
-/// otherwise, its index is as quick.
-pub(super) fn select_block_rollup(
-    filter: &RollupFilter,
-    query: &MetricsQuery,
-    grid: StepGrid,
-) -> Option<RollupSelection> {
-    select_rollup(filter, query, grid, &RollupOptions::DEFAULT)
-        .filter(|_| query.function.field().is_none() && has_whole_minutes(grid))
-}
-
 /// Counts the spans of a block's rollup with their senders' weights, or returns `None` if the result
 /// might not be exact. The inner error belongs to the query.
 pub(crate) fn aggregate_block_rollup(
@@ -90,64 +78,6 @@ pub(crate) fn aggregate_block_rollup(
         rows: usize::try_from(spans).unwrap_or(usize::MAX),
         is_from_rollup: true,
     }))
-}
-
-const fn has_whole_minutes(grid: StepGrid) -> bool {
-    grid.after().is_multiple_of(MINUTE_NANOS) && grid.step().is_multiple_of(MINUTE_NANOS)
-}
-
-pub(super) fn is_span_duration(field: &FieldRef) -> bool {
-    !field.is_parent()
-        && matches!(field, FieldRef::Intrinsic { intrinsic: Intrinsic::Duration, .. })
-}
-
-pub(super) fn select_rollup(
-    filter: &RollupFilter,
-    query: &MetricsQuery,
-    grid: StepGrid,
-    options: &RollupOptions,
-) -> Option<RollupSelection> {
-    use MetricsFunction::{
-        AvgOverTime, CountOverTime, HistogramOverTime, QuantileOverTime, Rate, SumOverTime,
-    };
-    let families = FamilySet::from_slice(&[SeriesFamily::Operations]);
-    let histograms = match &query.function {
-        Rate | CountOverTime => FamilySet::NONE,
-        AvgOverTime(field) | SumOverTime(field) if is_span_duration(field) => FamilySet::NONE,
-        QuantileOverTime(field, _) | HistogramOverTime(field) if is_span_duration(field) => {
-            families
-        }
-        _ => return None,
-    };
-    // Durations are only known by their buckets.
-    let is_label = |field: &FieldRef| {
-        options.has_field(field) && field.fields().len() == 1 && !is_span_duration(field)
-    };
-    if !filter.is_supported(options) || filter.uses_duration() || !query.by.iter().all(is_label) {
-        return None;
-    }
-    let to_minutes = |nanos: u64| Minute::try_from(nanos / MINUTE_NANOS).ok();
-    let minutes =
-        to_minutes(grid.after().saturating_add(MINUTE_NANOS - 1))?..to_minutes(grid.until())?;
-    let step = match grid.count() {
-        1 => RollupSelection::WHOLE_RANGE,
-        _ if !has_whole_minutes(grid) => return None,
-        _ if grid.after().is_multiple_of(grid.step()) => to_minutes(grid.step())?,
-        _ => 1,
-    };
-    let services = filter.services();
-    let mut selection = RollupSelection {
-        minutes,
-        step,
-        families,
-        histograms,
-        services,
-        names: false,
-        ..RollupSelection::ALL
-    };
-    filter.add_fields_to(&mut selection);
-    query.by.iter().for_each(|field| selection.add_field(field));
-    (!selection.minutes.is_empty()).then_some(selection)
 }
 
 /// The group of each series, or `None` if that is unknown for one of them.

@@ -13,13 +13,12 @@ use clew_traceql::plan::{AttributeScope, Intrinsic};
 use clew_traceql::{FieldExpr, FieldRef, ParsedQuery, Prefilter};
 
 use super::accumulator::{FoldOp, SeriesAccumulator, SeriesLimits};
-use super::compare::CompareSelection;
-use super::from_rollup::select_block_rollup;
+use super::compare::selection::CompareSelection;
 use super::partition::GroupPartition;
-use crate::eval::pipeline::{CompiledPipeline, FragmentCondition};
+use super::rollup_selection::select_block_rollup;
+use crate::eval::pipeline::{CompiledPipeline, FragmentCondition, as_single_filter};
 use crate::eval::sample_weights::{SampleWeightSource, SampleWeights};
 use crate::eval::trace_view::SpanRef;
-use crate::plan::as_single_filter;
 use crate::projection::Projection;
 use crate::select::candidates::TraceSelection;
 use crate::split::split_set::{SplitSet, decode_ids, encode_ids};

@@ -90,7 +90,7 @@ pub(crate) fn aggregate_source(
     let MatchingRows { rows, set, all, mut undecided, split } = found;
     let range = plan.selection().range;
     let has_span_parts = index.has_zipkin_spans();
-    let inside = |split: &&crate::select::candidates::CandidateTrace| {
+    let inside = |split: &&crate::select::candidate_trace::CandidateTrace| {
         // A trace that is evaluated as a whole may need spans outside of the steps, and a part of a
         // span may lack its time.
         plan.reads_outside_steps()

@@ -13,7 +13,7 @@ use clew_block::QuantizedDuration;
 use clew_model::log_buckets::{FLOAT_DROPPED_BITS, float_bounds, float_bucket};
 use clew_rollup::DurationHistogram;
 
-use super::estimate::CountScaler;
+use super::count_scaler::CountScaler;
 use super::sample_buffer::{CompactBucket, SampleBuffer};
 
 /// Buffered samples are compacted into bucket counts once there are this many. Durations fall into

@@ -10,9 +10,9 @@ use clew_rollup::{
     FamilySet, MINUTE_NANOS, RollupBuilder, RollupOptions, RollupSelection, SeriesStats, to_minute,
 };
 
-use crate::engine::COLUMN_BYTES_PER_SPAN;
 use crate::error::QueryError;
 use crate::logs::LogPlan;
+use crate::source::info::COLUMN_BYTES_PER_SPAN;
 use crate::split::split_set::{SplitSet, decode_ids, encode_ids};
 
 #[derive(Debug, Clone)]

@@ -16,7 +16,7 @@ use clew_traceql::value::{SpanStatus, Static};
 use super::failures::read_indexed_errors;
 use super::plan::RollupPlan;
 use super::spans::to_rollup_parent;
-use crate::select::candidates::CandidateTrace;
+use crate::select::candidate_trace::CandidateTrace;
 use crate::select::{IndexReader, RowIndex, TraceRows};
 
 /// The builder is emptied at this size, so that a service with too many names is limited early.

@@ -7,8 +7,8 @@ use clew_model::TraceId;
 use clew_proto::query::v1::{self as query, FoundTrace, search_page};
 
 use crate::QueryError;
-use crate::select::candidates::CandidateTrace;
-use crate::source::SourceInfo;
+use crate::select::candidate_trace::CandidateTrace;
+use crate::source::info::SourceInfo;
 
 /// The property of a whole trace that results are sorted by.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]

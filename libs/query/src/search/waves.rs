@@ -12,7 +12,8 @@ use futures::future::join_all;
 
 use crate::engine::QueryLimits;
 use crate::plan::SearchPlan;
-use crate::source::{SourceInfo, SpanSource};
+use crate::source::SpanSource;
+use crate::source::info::SourceInfo;
 
 /// The first wave has this many times more traces than requested.
 const FIRST_WAVE_FACTOR: u64 = 16;

@@ -3,41 +3,18 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use clew_block::{RowSet, TraceExtent};
-use clew_model::{TimeRange, TraceId, UnixNanos};
+use clew_block::RowSet;
+use clew_model::{TimeRange, TraceId};
 use clew_proto::common::v1::KeyValue;
 use clew_traceql::plan::Prefilter;
 
+use super::candidate_trace::CandidateTrace;
 use super::index::RowIndex;
 use crate::eval::pipeline::{CompiledPipeline, FragmentCondition};
 use crate::logs::LogPlan;
 use crate::projection::Projection;
 use crate::search::order::SearchPage;
 use crate::split::split_set::SplitSet;
-
-/// A trace of a source, or the fragment that is stored there.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct CandidateTrace {
-    /// Its ordinal in this source.
-    pub ordinal: u32,
-    pub id: TraceId,
-    /// The earliest start of its spans here.
-    pub start: UnixNanos,
-    /// The latest end of its spans here.
-    pub end: UnixNanos,
-    /// Number of its spans here, including duplicates.
-    pub spans: u32,
-    /// Whether `start` and `spans` may include copies of spans that do not count.
-    pub has_duplicates: bool,
-}
-
-impl CandidateTrace {
-    pub(crate) fn new(ordinal: u32, extent: &TraceExtent) -> CandidateTrace {
-        let TraceExtent { id, start, end, spans } = *extent;
-        let (start, end) = (UnixNanos(start), UnixNanos(end));
-        CandidateTrace { ordinal, id, start, end, spans, has_duplicates: false }
-    }
-}
 
 /// Chooses traces of a source by their IDs and times.
 pub type TraceTest = Arc<dyn Fn(&CandidateTrace) -> bool + Send + Sync>;

@@ -6,7 +6,8 @@ use clew_block::{BlockError, LookupResult, RowColumns, RowSet, TRACES_PER_START_
 use clew_model::{TimeRange, TraceId, UnixNanos};
 use clew_traceql::plan::{AnyFieldCondition, FieldCondition, Prefilter};
 
-use super::candidates::{CandidateTrace, TraceSelection};
+use super::candidate_trace::CandidateTrace;
+use super::candidates::TraceSelection;
 use super::{RowIndex, TraceRows};
 
 /// Traces of two rows each.

@@ -5,7 +5,7 @@ use clew_model::trace::SpanRecord;
 use clew_model::{Trace, TraceId};
 use clew_traceql::plan::{AnyFieldCondition, FieldCondition, Prefilter};
 
-use super::candidates::CandidateTrace;
+use super::candidate_trace::CandidateTrace;
 use crate::eval::structure::{SpanParent, TraceStructure};
 use crate::logs::JoinedLogs;
 use crate::split::split_set::SplitSet;

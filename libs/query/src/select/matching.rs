@@ -5,7 +5,8 @@ use std::ops::ControlFlow;
 
 use clew_block::{BlockError, RowSet};
 
-use super::candidates::{CandidateTrace, TraceSelection};
+use super::candidate_trace::CandidateTrace;
+use super::candidates::TraceSelection;
 use super::index::RowIndex;
 use super::pipeline_matcher::PipelineMatcher;
 use super::row_list::RowList;

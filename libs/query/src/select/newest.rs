@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 
 use clew_block::{RowSet, TRACES_PER_START_BOUND};
 
-use super::candidates::{CandidateTrace, TraceSelection};
+use super::candidate_trace::CandidateTrace;
+use super::candidates::TraceSelection;
 use super::index::RowIndex;
 use super::rows::may_match;
 use crate::search::order::{SortOrder, TraceRank};

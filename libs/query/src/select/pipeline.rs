@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use clew_block::{BlockError, RowSet};
 
-use super::candidates::{CandidateTrace, SelectedTraces, TraceSelection};
+use super::candidate_trace::CandidateTrace;
+use super::candidates::{SelectedTraces, TraceSelection};
 use super::index::RowIndex;
 use super::newest::newest_traces;
 use super::pipeline_matcher::PipelineMatcher;

@@ -6,7 +6,8 @@ use std::ops::ControlFlow;
 use clew_block::{BlockError, RowSet};
 use clew_traceql::{EvalError, FieldRef, Static};
 
-use super::candidates::{CandidateTrace, TraceSelection};
+use super::candidate_trace::CandidateTrace;
+use super::candidates::TraceSelection;
 use super::index::{FilterRows, RowIndex, TraceRows};
 use super::row_matcher::RowMatcher;
 use super::rows::{OrdinalSet, condition_rows, split_traces, split_traces_with};

@@ -3,7 +3,8 @@
 
 use clew_block::RowSet;
 
-use super::candidates::{CandidateTrace, TraceSelection};
+use super::candidate_trace::CandidateTrace;
+use super::candidates::TraceSelection;
 use super::index::RowIndex;
 use super::rows::{OrdinalSet, whole_traces};
 use super::top_traces::{scan_top_traces, top_traces_among, top_traces_with_rows};

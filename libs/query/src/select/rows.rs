@@ -4,7 +4,8 @@ use clew_block::{BlockError, LookupResult, RowSet};
 use clew_traceql::ValuePredicate;
 use clew_traceql::plan::{AttributeScope, FieldCondition, Intrinsic, Prefilter, ScopedField};
 
-use super::candidates::{CandidateTrace, TraceSelection};
+use super::candidate_trace::CandidateTrace;
+use super::candidates::TraceSelection;
 use super::events::{is_on_events, look_up, mentions_events, same_event_rows, with_logged};
 use super::index::RowIndex;
 use crate::split::split_set::SplitSet;

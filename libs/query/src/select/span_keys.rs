@@ -3,7 +3,8 @@
 
 use clew_block::{BlockError, RowSet};
 
-use super::candidates::{CandidateTrace, TraceSelection};
+use super::candidate_trace::CandidateTrace;
+use super::candidates::TraceSelection;
 use super::index::RowIndex;
 use super::rows::condition_rows;
 

@@ -4,7 +4,8 @@
 use clew_block::RowSet;
 use clew_model::TraceId;
 
-use super::candidates::{CandidateTrace, TraceSelection};
+use super::candidate_trace::CandidateTrace;
+use super::candidates::TraceSelection;
 use super::index::RowIndex;
 use super::rows::may_match;
 use crate::search::order::{SortField, TraceRank};

@@ -2,6 +2,7 @@
 //! verified once is shared through the cache in memory and, if there is one, the cache on disk.
 
 mod cache;
+mod cached_values;
 mod candidate_spans;
 mod counted_spans;
 mod disk_cache;
@@ -51,13 +52,15 @@ pub use self::disk_cache::{DiskCache, DiskCacheOptions};
 pub(crate) use self::metrics_cache::MetricsCacheSlot;
 pub use self::reader::{BlockLocation, BlockReader, BlockSource};
 use self::verified::{VerifiedIndex, VerifiedRowsCache};
+use super::info::SourceInfo;
 use crate::metrics::{MetricsPlan, SourceMetrics, StoredColumn, aggregate_source};
 use crate::plan::SearchPlan;
 use crate::projection::Projection;
 use crate::rollup::{IndexRollup, RollupPlan, RollupSum, SourceSpanTrees, roll_up};
-use crate::select::candidates::{CandidateTrace, SelectedTraces, TraceSelection, TraceTest};
+use crate::select::candidate_trace::CandidateTrace;
+use crate::select::candidates::{SelectedTraces, TraceSelection, TraceTest};
 use crate::select::{exact_rows, select};
-use crate::source::{SourceInfo, SpanSource};
+use crate::source::SpanSource;
 use crate::tags::{TagField, collect_long_values};
 use crate::{QueryError, SplitSet};
 

@@ -20,14 +20,16 @@ use parking_lot::RwLock;
 
 use self::rollup::{SettledTraces, TableRows};
 use self::snapshot::TableSnapshot;
+use super::info::SourceInfo;
 use crate::metrics::{CountedSpanIds, MetricsPlan, SourceMetrics, StoredColumn, aggregate_source};
 use crate::plan::SearchPlan;
 use crate::projection::Projection;
 use crate::rollup::{IndexRollup, RollupPlan, RollupSum, SourceSpanTrees, find_span_trees};
 use crate::search::evaluate_traces;
-use crate::select::candidates::{CandidateTrace, SelectedTraces, TraceSelection, TraceTest};
+use crate::select::candidate_trace::CandidateTrace;
+use crate::select::candidates::{SelectedTraces, TraceSelection, TraceTest};
 use crate::select::{IndexReader, RowIndex, exact_rows, select};
-use crate::source::{SourceInfo, SpanSource};
+use crate::source::SpanSource;
 use crate::tags::{TagField, collect_long_values};
 use crate::{QueryError, SplitSet};
 

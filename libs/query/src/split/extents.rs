@@ -15,7 +15,8 @@ use futures::stream::{self, StreamExt};
 use super::ranking::SplitExtents;
 use super::split_set::{SplitSet, decode_ids, encode_ids};
 use crate::engine::{LeafOutcome, QueryEngine, failures};
-use crate::select::candidates::{CandidateTrace, TraceSelection};
+use crate::select::candidate_trace::CandidateTrace;
+use crate::select::candidates::TraceSelection;
 use crate::{LogPlan, QueryError, SpanSource};
 
 impl QueryEngine {

@@ -9,7 +9,7 @@ use clew_proto::query::v1::{SearchResponse, SplitTraceExtent};
 use super::split_set::SplitSet;
 use crate::plan::SearchPlan;
 use crate::search::order::{RankBounds, SortField, TraceRank};
-use crate::select::candidates::CandidateTrace;
+use crate::select::candidate_trace::CandidateTrace;
 
 /// Minimum number of traces in the first batch.
 const FIRST_BATCH: usize = 64;

@@ -17,10 +17,9 @@ use clew_traceql::eval::SpanFilter;
 use clew_traceql::plan::{AttributeScope, Intrinsic};
 use clew_traceql::{EvalError, FieldExpr, FieldRef, parse, parse_unfinished, tag_filter};
 
-use crate::eval::pipeline::{CompiledPipeline, DecodedTraceSpans};
+use crate::eval::pipeline::{CompiledPipeline, DecodedTraceSpans, as_single_filter};
 use crate::eval::trace_view::{TraceView, span_values};
 use crate::logs::LogPlan;
-use crate::plan::as_single_filter;
 use crate::select::candidates::TraceSelection;
 use crate::split::split_set::SplitSet;
 use crate::tags::TagField;

@@ -6,10 +6,11 @@ use clew_model::{SpanId, TraceId};
 use super::origins::parent_of;
 use super::{InternedSeries, RollupBuilder};
 use crate::exemplars::FailureExemplar;
-use crate::failures::{FailedSpan, FailureSeries, TraceErrors, error_name};
+use crate::failures::{FailedSpan, TraceErrors};
 use crate::identity::RequestKind;
 use crate::keys::{SeriesKey, SeriesShape, ServiceCache};
 use crate::minute::{Minute, to_minute};
+use crate::series::{FailureSeries, error_name};
 use crate::span::{RollupSpan, SERVER, ancestors};
 
 /// A failure of the trace that a builder has just counted.

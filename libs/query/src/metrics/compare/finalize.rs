@@ -8,7 +8,8 @@ use clew_traceql::series::{LabelValue, SeriesLabels, StepSeries};
 use clew_traceql::value::Static;
 use hashbrown::HashMap;
 
-use super::{CompareSelection, VALUES_MAX};
+use super::VALUES_MAX;
+use super::selection::CompareSelection;
 use crate::QueryError;
 use crate::metrics::accumulator::{GroupKey, GroupSeries, SeriesAccumulator};
 

@@ -12,8 +12,9 @@ use super::attribute::AttributeCounts;
 use super::cells::CompareCellLayout;
 use super::counter::CellCounts;
 use super::finalize::span_count;
+use super::selection::CompareSelection;
 use super::value::CompareValue;
-use super::{CompareSelection, SIDES, overflow_group, value_group};
+use super::{SIDES, overflow_group, value_group};
 use crate::QueryError;
 use crate::metrics::accumulator::SeriesAccumulator;
 

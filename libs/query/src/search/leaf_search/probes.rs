@@ -14,7 +14,8 @@ use super::LeafSearch;
 use crate::QueryError;
 use crate::plan::SearchPlan;
 use crate::search::deadline::{SLOW_BLOCKS_MAX, SearchDeadline};
-use crate::select::candidates::{CandidateTrace, SelectedTraces, TraceSelection};
+use crate::select::candidate_trace::CandidateTrace;
+use crate::select::candidates::{SelectedTraces, TraceSelection};
 use crate::source::SpanSource;
 
 /// The share of the remaining time for which a search waits for a wave, before it evaluates what it has.

@@ -23,13 +23,10 @@ use parking_lot::{Mutex, RwLock};
 use self::resource_pool::ResourcePool;
 pub(super) use self::resource_pool::resource_bytes;
 use self::store::{CachePriority, CacheStore};
-use super::counted_spans::TraceSpanIds;
-use super::fragment_cache::FragmentCache;
-use super::fragment_columns::TraceColumns;
-use super::metrics_cache::CachedMetrics;
 use super::verified_rows::VerifiedRows;
 use crate::QueryError;
 
+use super::cached_values::{CachedMetrics, FragmentCache, TraceColumns, TraceSpanIds};
 use crate::rollup::SourceSpanTrees;
 
 /// Approximate overhead of an entry.

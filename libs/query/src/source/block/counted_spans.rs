@@ -8,7 +8,8 @@ use clew_block::{Block, BlockError, BlockSearcher, read_span_ids};
 use clew_model::TraceId;
 
 use super::cache::{CachedPart, CachedPartKind};
-use super::fragment_cache::{CachedFragment, FragmentCache};
+use super::cached_values::{FragmentCache, TraceSpanIds};
+use super::fragment_cache::CachedFragment;
 use super::reader::BlockSource;
 use super::reads::ReadPath;
 use crate::metrics::{CountedSpanIds, MetricsPlan};
@@ -16,12 +17,6 @@ use crate::{QueryError, SplitSet};
 
 /// Up to this many IDs are tested against the filter directly on the async thread.
 const FILTERED_MAX: usize = 10_000;
-
-#[derive(Debug)]
-pub(super) struct TraceSpanIds {
-    id: TraceId,
-    spans: Box<[[u8; 8]]>,
-}
 
 impl CachedFragment for TraceSpanIds {
     const PART: CachedPartKind = CachedPartKind::FragmentSpanIds;

@@ -1,12 +1,12 @@
 //! Caches data of the split traces in a block. A few percent of the traces are spread over nearly all
 //! column chunks, and every metrics query needs them. So they are copied out, and cached on their own.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use clew_model::TraceId;
 
 use super::cache::{BlockCacheEntry, CachedPart, CachedPartKind};
+use super::cached_values::FragmentCache;
 use super::reader::BlockSource;
 use crate::QueryError;
 
@@ -25,12 +25,6 @@ pub(super) trait CachedFragment: Sized + Send + Sync {
     fn to_part(cache: Arc<FragmentCache<Self>>) -> CachedPart;
 
     fn from_part(part: CachedPart) -> Option<Arc<FragmentCache<Self>>>;
-}
-
-#[derive(Debug)]
-pub(super) struct FragmentCache<T> {
-    traces: BTreeMap<TraceId, Arc<T>>,
-    bytes: usize,
 }
 
 impl<T: CachedFragment> FragmentCache<T> {

@@ -2,22 +2,15 @@
 
 use std::sync::Arc;
 
-use clew_block::{BlockError, BlockSearcher, RowSet, SpanColumns};
+use clew_block::{BlockError, BlockSearcher, RowSet};
 use clew_model::TraceId;
 
 use super::BlockSource;
 use super::cache::{CachedPart, CachedPartKind};
-use super::fragment_cache::{CachedFragment, FragmentCache};
+use super::cached_values::{FragmentCache, TraceColumns};
+use super::fragment_cache::CachedFragment;
 use crate::error::QueryError;
 use crate::select::RowIndex;
-
-/// The columns of the spans of one trace.
-#[derive(Debug)]
-pub(super) struct TraceColumns {
-    pub(super) id: TraceId,
-    pub(super) ordinal: u32,
-    pub(super) spans: Box<[SpanColumns]>,
-}
 
 impl CachedFragment for TraceColumns {
     const PART: CachedPartKind = CachedPartKind::FragmentColumns;

@@ -13,6 +13,7 @@ use clew_runtime::memory_budget::{self, MemoryReservation};
 use futures::stream::{self, StreamExt, TryStreamExt};
 
 use super::cache::{BlockCacheEntry, CachedPart, CachedPartKind};
+use super::read_ahead::PageRun;
 use super::reader::BlockSource;
 use super::reads::{ReadPath, UnverifiedBytes};
 use crate::QueryError;
@@ -271,21 +272,6 @@ pub(super) fn ordinal_in_page(
     let first = directory.entries().get(number)?.first_ordinal;
     let at = page.trace_position(id)?;
     first.checked_add(u32::try_from(at).ok()?)
-}
-
-/// Pages that are read together.
-#[derive(Clone)]
-pub(super) struct PageRun {
-    pub(super) bytes: Range<u64>,
-    pub(super) columns: Range<u64>,
-    pub(super) pages: Vec<usize>,
-}
-
-impl PageRun {
-    /// The number of bytes in both ranges.
-    pub(super) const fn length(&self) -> u64 {
-        (self.bytes.end - self.bytes.start) + (self.columns.end - self.columns.start)
-    }
 }
 
 fn page_runs(directory: &PageDirectory, numbers: &[usize]) -> Vec<PageRun> {

@@ -11,7 +11,8 @@ use clew_model::trace::{ScopeRecord, SpanRecord, Trace};
 use clew_traceql::{AttributeScope, FieldRef, Intrinsic, Static};
 
 use super::BlockSource;
-use super::fragment_columns::{TraceColumns, read_trace_columns};
+use super::cached_values::TraceColumns;
+use super::fragment_columns::read_trace_columns;
 use crate::columns::{DictionaryColumn, SelectedRows};
 use crate::error::QueryError;
 use crate::eval::sample_weights::SampleWeightSource;

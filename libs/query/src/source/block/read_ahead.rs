@@ -10,7 +10,6 @@ use clew_block::Block;
 use clew_runtime::memory_budget::{self, MemoryReservation};
 use parking_lot::Mutex;
 
-use super::pages::PageRun;
 use super::reader::BlockSource;
 use crate::QueryError;
 
@@ -120,5 +119,20 @@ impl BlockSource {
     /// Forgets the window of this block, because it may be damaged.
     pub(super) fn discard_read_ahead(&self) {
         self.step.windows.0.lock().retain(|window| window.source != self.info.name);
+    }
+}
+
+/// Pages that are read together.
+#[derive(Clone)]
+pub(super) struct PageRun {
+    pub(super) bytes: Range<u64>,
+    pub(super) columns: Range<u64>,
+    pub(super) pages: Vec<usize>,
+}
+
+impl PageRun {
+    /// The number of bytes in both ranges.
+    pub(super) const fn length(&self) -> u64 {
+        (self.bytes.end - self.bytes.start) + (self.columns.end - self.columns.start)
     }
 }

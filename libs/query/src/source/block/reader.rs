@@ -14,7 +14,7 @@ use super::disk_cache::DiskCache;
 use super::page_budget::PageBudget;
 use super::read_ahead::{AccessPattern, PageWindows};
 use crate::QueryError;
-use crate::source::SourceInfo;
+use crate::source::info::SourceInfo;
 
 /// Where the block of a tenant is stored, as listed in the catalog.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -7,7 +7,7 @@ use clew_model::TraceId;
 use clew_traceql::plan::{AnyFieldCondition, FieldCondition, Prefilter};
 
 use crate::eval::structure::SpanParent;
-use crate::select::candidates::CandidateTrace;
+use crate::select::candidate_trace::CandidateTrace;
 use crate::select::{FilterRows, RowIndex, TraceRows};
 use crate::split::split_set::SplitSet;
 

@@ -24,7 +24,8 @@ use super::scan_plan::{AnyFieldRows, ConditionRows, prefilters};
 use super::verified_rows::VerifiedRows;
 use crate::QueryError;
 use crate::logs::JoinedLogs;
-use crate::select::candidates::{CandidateTrace, TraceSelection};
+use crate::select::candidate_trace::CandidateTrace;
+use crate::select::candidates::TraceSelection;
 use crate::select::{RowIndex, TraceRows};
 use crate::split::split_set::SplitSet;
 

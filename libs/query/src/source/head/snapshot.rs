@@ -8,7 +8,7 @@ use clew_traceql::plan::{AnyFieldCondition, FieldCondition, Prefilter};
 use crate::eval::pipeline::needs_whole_span;
 use crate::eval::structure::{ParentLink, SpanParent, parents};
 use crate::logs::{JoinedLogs, LogMatches};
-use crate::select::candidates::CandidateTrace;
+use crate::select::candidate_trace::CandidateTrace;
 use crate::select::{FilterRows, RowIndex, TraceRows};
 
 /// A table up to some row.
