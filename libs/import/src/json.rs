@@ -11,6 +11,7 @@ mod python;
 pub(crate) mod raw;
 mod record;
 mod scanner;
+pub(crate) mod transcode;
 
 use std::borrow::Cow;
 use std::io::Read;

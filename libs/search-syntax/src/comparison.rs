@@ -3,7 +3,9 @@
 use clew_traceql::Intrinsic;
 
 use crate::keys::is_short_key;
-use crate::lexer::{KEY_BYTES_MAX, SyntaxMistake, TextKind, split_key, split_unquoted_value};
+use crate::scan::{
+    SyntaxMistake, TextKind, split_column, split_key, split_quoted_key, split_unquoted_value,
+};
 use crate::sql::split_sql_test;
 use crate::values::{
     OPERATOR_HINT, Parsed, ValueTest, skip_value, split_lucene_test, split_operator, split_test,
@@ -52,19 +54,6 @@ fn with_key<'a>(
 /// Whether it is more likely a key than a word.
 fn is_known_key(key: &str) -> bool {
     is_short_key(key) || key.starts_with('@') || key.trim_end_matches('.').contains('.')
-}
-
-/// A key. As in SQL, one in quotes may have any characters.
-pub(crate) fn split_column(text: &str) -> Option<(&str, &str)> {
-    split_quoted_key(text).or_else(|| split_key(text, true))
-}
-
-fn split_quoted_key(text: &str) -> Option<(&str, &str)> {
-    let inside = text.strip_prefix(['"', '`'])?;
-    let quote = text.as_bytes()[0];
-    let length = inside.bytes().take(KEY_BYTES_MAX + 1).position(|byte| byte == quote)?;
-    let key = &inside[..length];
-    (!key.is_empty() && !key.ends_with('\\')).then(|| (key, &inside[length + 1..]))
 }
 
 /// Lucene's `_exists_:key`.

@@ -1,13 +1,12 @@
 //! The fields that the key of `key=value` stands for.
 
 use clew_model::logs;
+use clew_model::logs::LEVEL;
 use clew_model::semconv::{ErrorRole, SERVICE_NAME};
 use clew_traceql::conditions::{SERVICE_FIELD, VERSION_FIELD, environment_fields};
 use clew_traceql::{AttributeScope, FieldRef, parse_field};
 
-use crate::comparison::split_column;
-use crate::levels::is_level_key;
-use crate::lexer::{split_quoted, split_while};
+use crate::scan::{split_column, split_quoted, split_while};
 use crate::stored::AttributeNames;
 
 /// The namespaces of the semantic conventions that describe an operation or the process that runs it.
@@ -151,4 +150,10 @@ pub(crate) fn resolve_stage_keys(
         rest = after;
     }
     resolved
+}
+
+pub(crate) fn is_level_key(key: &str) -> bool {
+    const KEYS: [&str; 7] =
+        [LEVEL, "log.level", "log_level", "loglevel", "severity", "severity_text", "severitytext"];
+    KEYS.iter().any(|known| key.eq_ignore_ascii_case(known))
 }

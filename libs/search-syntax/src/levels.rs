@@ -2,16 +2,10 @@
 
 use std::ops::RangeInclusive;
 
-use clew_model::logs::{LEVEL, SEVERITY_NUMBER, Severity};
+use clew_model::logs::{SEVERITY_NUMBER, Severity};
 use clew_traceql::{AttributeScope, FieldRef, Static};
 
 use crate::readings::{Condition, Reading};
-
-pub(crate) fn is_level_key(key: &str) -> bool {
-    const KEYS: [&str; 7] =
-        [LEVEL, "log.level", "log_level", "loglevel", "severity", "severity_text", "severitytext"];
-    KEYS.iter().any(|known| key.eq_ignore_ascii_case(known))
-}
 
 /// The readings of a comparison with the name of a level. Events of spans only have a name, as their
 /// library spells it, in one of `fields`.

@@ -11,6 +11,7 @@ mod lexer;
 mod numbers;
 mod parser;
 mod readings;
+mod scan;
 mod spellings;
 mod sql;
 mod stored;
@@ -60,12 +61,12 @@ pub struct Clause {
 
 /// Whether a text is meant as TraceQL, though it may be invalid. Pasted JSON is not.
 pub fn is_traceql(text: &str) -> bool {
-    let (before, start) = lexer::split_while(text, |c| {
+    let (before, start) = scan::split_while(text, |c| {
         c.is_whitespace() || c.is_ascii_digit() || "(.*/+-".contains(c)
     });
     let is_operand = before.trim_end().chars().next_back().is_none_or(|last| last == '(');
     let is_json = |inside: &str| {
-        lexer::split_quoted(inside.trim_start())
+        scan::split_quoted(inside.trim_start())
             .is_some_and(|(_, rest)| rest.trim_start().starts_with(':'))
     };
     match start.strip_prefix('{').filter(|_| is_operand) {

@@ -7,8 +7,8 @@ use clew_traceql::{AttributeScope, FieldRef, Intrinsic, SpanKind, SpanStatus, St
 
 use crate::comparison::{Comparison, Notation, time_unit};
 use crate::ids::{TraceMention, is_span_key, names_trace, span_id};
-use crate::keys::{AttributeReach, fields_of_key, known_fields};
-use crate::levels::{is_level_key, level_readings};
+use crate::keys::{AttributeReach, fields_of_key, is_level_key, known_fields};
+use crate::levels::level_readings;
 use crate::numbers::{DIGITS_MAX, NUMBER_PATTERN, above_pattern, is_number, ranges_with_prefix};
 use crate::spellings::{other_cases, part_pattern};
 use crate::values::{ComparedValue, ValueTest};

@@ -1,7 +1,7 @@
 //! Reads the comparisons that SQL writes with a keyword, such as `key NOT IN (a, b)`.
 
-use crate::lexer::{SyntaxMistake, TextKind, split_while};
 use crate::numbers::is_number;
+use crate::scan::{SyntaxMistake, TextKind, split_while};
 use crate::spellings::part_pattern;
 use crate::values::{
     ComparedValue, Parsed, ValueTest, numbers_with_places, skip_value, split_alternatives,

@@ -3,8 +3,8 @@
 
 use clew_traceql::conditions::escape_regex;
 
-use crate::lexer::{SyntaxMistake, split_quoted, split_unquoted_value, split_while};
 use crate::numbers::is_number;
+use crate::scan::{SyntaxMistake, split_quoted, split_unquoted_value, split_while};
 
 /// Each spelling with its operator in TraceQL. Longer ones first, so that the first that fits is the
 /// longest.

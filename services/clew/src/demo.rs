@@ -6,7 +6,8 @@ use std::path::Path;
 use clew_config::LoadedConfig;
 use clew_wiring::Config;
 
-use crate::serve::{self, ServeError};
+use crate::serve;
+use crate::serve_error::ServeError;
 
 /// Runs the server and the shop until a signal arrives, and then removes the data. `run_shop` gets the
 /// server's URL.

@@ -10,7 +10,7 @@ use clew_runtime::Deps;
 use clew_wiring::{Config, ShutdownStage};
 use tokio::net::UdpSocket;
 
-use crate::serve::ServeError;
+use crate::serve_error::ServeError;
 
 /// No datagram is larger.
 const DATAGRAM_BYTES_MAX: usize = 1 << 16;

@@ -16,7 +16,8 @@ use clew_runtime::{Clock, Deps};
 use clew_wiring::PublicServices;
 use serde::{Deserialize, Serialize};
 
-use crate::serve::LOG_DIRECTORY;
+/// Where the log database is in the data directory.
+pub(crate) const LOG_DIRECTORY: &str = "raft";
 
 /// Lists the logs that a repair has cut, until the next start has recorded their gaps.
 const CUT_LOGS_FILE: &str = "cut-logs.json";

@@ -12,6 +12,7 @@ mod log_repair;
 mod node_gauges;
 mod protocol_ports;
 mod serve;
+mod serve_error;
 mod session;
 mod skewed_clock;
 mod status;
@@ -32,6 +33,7 @@ use clew_tools::{
 };
 
 use crate::cli::{ClewCommand, Cli};
+use crate::serve_error::ServeError;
 
 /// Exit code for an invalid command line or setting (`EX_USAGE` in sysexits.h).
 const EXIT_USAGE: u8 = 64;
@@ -130,7 +132,7 @@ fn run_demo_with_server(mut args: DemoArgs) -> ExitCode {
     }))
 }
 
-fn serve(server: impl Future<Output = Result<(), serve::ServeError>>) -> ExitCode {
+fn serve(server: impl Future<Output = Result<(), ServeError>>) -> ExitCode {
     allocator::set_up();
     // Lets a test end the process at named steps, as with FAILPOINTS=flush::uploaded=return.
     #[cfg(development_build)]
@@ -141,7 +143,7 @@ fn serve(server: impl Future<Output = Result<(), serve::ServeError>>) -> ExitCod
         .build();
     let result = match runtime {
         Ok(runtime) => runtime.block_on(server),
-        Err(error) => Err(serve::ServeError::Runtime(error)),
+        Err(error) => Err(ServeError::Runtime(error)),
     };
     match result {
         Ok(()) => ExitCode::SUCCESS,

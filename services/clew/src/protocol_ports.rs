@@ -9,7 +9,8 @@ use clew_wiring::{Config, PublicServices, Role, ShutdownStages};
 
 use crate::access::{AccessControl, PortKind};
 use crate::jaeger_udp::JaegerUdpListener;
-use crate::serve::{NamedListener, ServeError, bind, ingest_limits, serve};
+use crate::serve::{NamedListener, bind, ingest_limits, serve};
+use crate::serve_error::ServeError;
 use crate::zipkin_port;
 
 /// A port that the settings open in this process.

@@ -5,22 +5,18 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use clew_model::otlp::{ScannedRequest, Signal};
-use clew_model::{ErrorKind, TenantId, UnixNanos};
-use clew_proto::shard::v1::FilteredLogs;
+use clew_model::ErrorKind;
 use clew_proto::shard::v1::shard_service_client::ShardServiceClient;
 use clew_proto::shard::v1::{AppendFailure, AppendRequest, append_outcome};
 use clew_runtime::{CpuPhase, ServiceError};
 use futures::future::join_all;
-use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
-use crate::admission::AdmissionPermit;
 use crate::context::IngestContext;
 use crate::error::PushError;
 use crate::pack::{PackedBatch, pack_requests};
+use crate::pending::{AcceptedRequest, PartFailure, PartOutcome, PendingPart, PendingRequest};
 use crate::plan::RequestPart;
-use crate::request_sizes::RequestSizes;
 
 /// The append timeout is divided into this many attempts, so that there is time to try another
 /// shard if a leader hangs.
@@ -31,48 +27,6 @@ const RESPONSE_MARGIN: Duration = Duration::from_millis(500);
 
 /// Compressed bytes in one call, unless a single batch has more.
 const CALL_BYTES_MAX: usize = 16 << 20;
-
-/// A request that has passed all checks.
-pub(crate) struct AcceptedRequest {
-    pub(crate) tenant: TenantId,
-    pub(crate) signal: Signal,
-    pub(crate) received: UnixNanos,
-    /// The body, resources and scopes. Its spans are in the parts.
-    pub(crate) scan: ScannedRequest,
-    pub(crate) sizes: RequestSizes,
-    /// The counts that its first batch takes along.
-    pub(crate) filtered_logs: Mutex<Vec<FilteredLogs>>,
-    /// The generation of the shard map that it is routed by.
-    pub(crate) generation: u64,
-    /// Whether the shard map changed recently, so that its traces may have spans in other shards.
-    pub(crate) is_settling: bool,
-    pub(crate) permit: Mutex<AdmissionPermit>,
-}
-
-/// The parts of a request that are to be appended.
-pub(crate) struct PendingRequest {
-    pub(crate) request: Arc<AcceptedRequest>,
-    pub(crate) parts: Vec<PendingPart>,
-}
-
-/// A part, and the channel for its outcome.
-pub(crate) struct PendingPart {
-    pub(crate) part: RequestPart,
-    done: oneshot::Sender<PartOutcome>,
-}
-
-/// A part that was not acknowledged, and why.
-pub(crate) struct PartFailure {
-    pub(crate) part: RequestPart,
-    pub(crate) error: ServiceError,
-}
-
-enum PartOutcome {
-    Acknowledged,
-    Failed(Box<PartFailure>),
-    /// No batch could be made, so no other shard is worth trying.
-    NotSent(Box<PushError>),
-}
 
 /// Receives the outcomes of the parts of one request.
 pub(crate) struct PartOutcomes(Vec<oneshot::Receiver<PartOutcome>>);

@@ -19,8 +19,9 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use self::queue::{RequestSize, TenantQueue};
-use crate::append::{PendingRequest, start_append};
+use crate::append::start_append;
 use crate::context::IngestContext;
+use crate::pending::PendingRequest;
 
 /// Idle queues are not looked for in a smaller map.
 const SWEEP_LEN_MIN: usize = 64;

@@ -12,9 +12,10 @@ use clew_model::ErrorKind;
 use clew_model::otlp::request::ScannedSpan;
 use clew_ring::ShardId;
 
-use crate::append::{AcceptedRequest, PartFailure, PendingRequest, start_append};
+use crate::append::start_append;
 use crate::context::IngestContext;
 use crate::error::PushError;
+use crate::pending::{AcceptedRequest, PartFailure, PendingRequest};
 use crate::plan::{NoWritableShard, RequestPart};
 use crate::ring_cache::TenantShardLookup;
 

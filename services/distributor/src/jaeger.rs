@@ -21,7 +21,8 @@ use crate::context::IngestContext;
 use crate::error::PushError;
 use crate::http::cors;
 use crate::push::{BodyFormat, PushRequest};
-use crate::translate::{SpanTranslator, accept_http};
+use crate::translate::accept_http;
+use crate::translator::SpanTranslator;
 use crate::{Distributor, DistributorHandle, grpc};
 
 const GRPC_PATH: &str = "/jaeger.api_v2.CollectorService/PostSpans";

@@ -37,6 +37,7 @@ mod logs;
 mod metrics;
 mod misdirected;
 mod pack;
+mod pending;
 mod plan;
 mod push;
 mod rate;
@@ -49,6 +50,7 @@ mod ring_cache;
 mod router;
 mod tenant;
 mod translate;
+mod translator;
 mod uploads;
 mod zipkin;
 

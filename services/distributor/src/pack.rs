@@ -14,8 +14,8 @@ use clew_proto::shard::v1::{Batch, ReceivedSizes, ShardBatch};
 use hashbrown::HashMap;
 use zstd::bulk::Compressor;
 
-use crate::append::{AcceptedRequest, PendingPart, PendingRequest};
 use crate::error::PushError;
+use crate::pending::{AcceptedRequest, PendingPart, PendingRequest};
 use crate::request_sizes::RequestSizes;
 use crate::router::LeaderNode;
 

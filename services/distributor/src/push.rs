@@ -16,15 +16,15 @@ use clew_runtime::CpuPhase;
 use parking_lot::Mutex;
 
 use crate::admission::AdmissionPermit;
-use crate::append::AcceptedRequest;
 use crate::content_encoding::ContentEncoding;
 use crate::context::{IngestContext, SignalPipeline};
 use crate::deliver::Delivery;
 use crate::error::PushError;
+use crate::pending::AcceptedRequest;
 use crate::plan::NoWritableShard;
 use crate::rate::TenantRates;
 use crate::request_sizes::RequestSizes;
-use crate::translate::SpanTranslator;
+use crate::translator::SpanTranslator;
 
 /// Larger bodies are checked and divided off the async threads; this much takes about a fifth of a
 /// millisecond.

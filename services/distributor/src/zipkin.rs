@@ -16,7 +16,8 @@ use crate::context::IngestContext;
 use crate::error::PushError;
 use crate::http::{cors, parse_content_type};
 use crate::push::BodyFormat;
-use crate::translate::{SpanTranslator, accept_http};
+use crate::translate::accept_http;
+use crate::translator::SpanTranslator;
 
 const JSON: SpanTranslator = SpanTranslator {
     protocol: "zipkin_json",

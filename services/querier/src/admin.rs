@@ -16,7 +16,7 @@ use clew_api::sampling::FORECAST_PATH;
 use clew_api::slos::{SloPreviewQuery, SlosQuery};
 
 use crate::http::query::handle;
-use crate::routes::ApiRoute;
+use crate::state::ApiRoute;
 
 /// The handlers check the method.
 pub(crate) fn routes() -> Vec<ApiRoute> {

@@ -37,9 +37,8 @@ use crate::http::response::serialize_json;
 use crate::http::tenant::request_tenants;
 use crate::mcp::origin::ui_base_url;
 use crate::owners::is_owner;
-use crate::routes::ApiRoute;
 use crate::scope::resolve_scope;
-use crate::state::QuerierState;
+use crate::state::{ApiRoute, QuerierState};
 
 /// The texts of each incident take a read from the bucket, so only the first of a list have them.
 const LISTED_WITH_TEXTS: usize = 20;

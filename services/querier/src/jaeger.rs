@@ -31,9 +31,9 @@ pub use self::ui::{JaegerUi, JaegerUiError};
 use crate::http::admission::try_run_limited;
 use crate::http::body::receive_body;
 use crate::http::error::ApiError;
-use crate::http::partial::PartialMark;
+use crate::http::partial::{PartialMark, TRACE_TOO_LARGE};
 use crate::state::QuerierState;
-use crate::trace_reader::{FetchedTrace, TRACE_TOO_LARGE, TraceReader};
+use crate::trace_reader::{FetchedTrace, TraceReader};
 
 /// The operations of a service are below this path.
 const SERVICES_PATH: &str = "/api/services/";

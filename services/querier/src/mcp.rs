@@ -8,6 +8,7 @@ mod arguments;
 mod attributes;
 pub(crate) mod call;
 mod comparison;
+mod definition;
 mod incidents;
 mod metrics;
 pub(crate) mod origin;
@@ -39,8 +40,9 @@ use rmcp::transport::streamable_http_server::{StreamableHttpServerConfig, Stream
 use rmcp::{ErrorData, RoleServer, ServerHandler};
 
 use self::call::ToolCall;
+use self::definition::ToolDefinition;
 use self::tokens::shorten_text;
-use self::tools::{TOOLS, ToolDefinition};
+use self::tools::TOOLS;
 use crate::http::error::ApiError;
 use crate::state::QuerierState;
 

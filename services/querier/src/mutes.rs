@@ -24,8 +24,7 @@ use crate::http::body::parse_document;
 use crate::http::error::ApiError;
 use crate::http::response::serialize_json;
 use crate::http::tenant::single_tenant;
-use crate::routes::ApiRoute;
-use crate::state::QuerierState;
+use crate::state::{ApiRoute, QuerierState};
 
 const SEVERAL_TENANTS: &str = "mute rules belong to a single tenant";
 

@@ -27,8 +27,7 @@ use self::request::PrometheusRequest;
 use self::response::{PrometheusResponse, ResponseData, error_response};
 use crate::http::admission::try_run_limited;
 use crate::http::error::ApiError;
-use crate::routes::ApiRoute;
-use crate::state::QuerierState;
+use crate::state::{ApiRoute, QuerierState};
 
 /// The version of Prometheus whose API this implements. Grafana uses it to decide how to request
 /// label values.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use axum::Router;
 use axum::extract::{Request, State};
 use axum::middleware::from_fn_with_state;
-use axum::routing::{MethodRouter, any};
+use axum::routing::any;
 use clew_access::{READ, Route, RouteAccess};
 use clew_api::ApiQuery as _;
 use clew_api::changes::ChangesQuery;
@@ -21,11 +21,9 @@ use tower_http::compression::CompressionLayer;
 use crate::http::body::receive_body;
 use crate::http::freshness::report_freshness;
 use crate::http::query::handle;
-use crate::state::QuerierState;
+use crate::state::{ApiRoute, QuerierState};
 use crate::tempo::grpc::StreamingService;
 use crate::{admin, export, incidents, mcp, mutes, prometheus, receivers, tempo, ui};
-
-pub(crate) type ApiRoute = Route<MethodRouter<Arc<QuerierState>>>;
 
 /// The routes below `http_api_prefix`.
 fn http_routes() -> impl Iterator<Item = ApiRoute> {

@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use axum::response::Response;
+use axum::routing::MethodRouter;
 use bytes::Bytes;
+use clew_access::Route;
 use clew_analysis::diagnose::PreliminaryDiagnosis;
 use clew_analysis::services::ServiceGraph;
 use clew_analysis::usage::UsageSampleCache;
@@ -59,3 +61,5 @@ impl QuerierState {
         }
     }
 }
+
+pub(crate) type ApiRoute = Route<MethodRouter<Arc<QuerierState>>>;

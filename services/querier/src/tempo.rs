@@ -21,7 +21,7 @@ pub(crate) mod tag_path;
 use axum::routing::any;
 use clew_access::{READ, Route};
 
-use crate::routes::ApiRoute;
+use crate::state::ApiRoute;
 
 /// As in Tempo, routes accept any method.
 pub(crate) fn routes() -> Vec<ApiRoute> {

@@ -20,7 +20,8 @@ use futures::{Stream, StreamExt as _, TryStreamExt as _};
 use http::HeaderMap;
 
 use crate::http::error::ApiError;
-use crate::http::partial::{PartialMark, PartialResponsePolicy, SEARCH_TIMEOUT};
+use crate::http::partial::{PartialMark, PartialResponsePolicy, SEARCH_TIMEOUT, TRACE_TOO_LARGE};
+use crate::http::query_string::saturating_nanos;
 use crate::http::tenant::request_tenants;
 use crate::state::QuerierState;
 use crate::tempo::params::check_search;
@@ -31,9 +32,6 @@ const CONCURRENT_LOOKUPS: usize = 8;
 
 /// A search gets this share of the timeout, so that there is time to fetch what it has found.
 const SEARCH_SHARE: f64 = 0.85;
-
-/// The [reason](MissingSources::reasons) if a trace exceeds `trace_bytes_max`.
-pub(crate) const TRACE_TOO_LARGE: &str = "trace_too_large";
 
 /// Reads for one request, with its tenants and their limits.
 pub(crate) struct TraceReader<'a> {
@@ -247,8 +245,4 @@ impl<'a> TraceReader<'a> {
         });
         Ok(PartialResult { value, missing })
     }
-}
-
-pub(crate) fn saturating_nanos(duration: Duration) -> u64 {
-    u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
 }

@@ -11,8 +11,7 @@ use clew_access::AccessRequirement::SignIn;
 use clew_access::Route;
 use http::{StatusCode, header};
 
-use crate::routes::ApiRoute;
-use crate::state::QuerierState;
+use crate::state::{ApiRoute, QuerierState};
 
 /// The page refers to the files in a directory that is named after a hash of their content.
 const PAGE: &str = include_str!("../../web/dist/index.html");

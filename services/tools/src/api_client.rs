@@ -8,6 +8,7 @@ use reqwest::redirect::Policy;
 use reqwest::{Client, Method, RequestBuilder, Url};
 use serde::de::DeserializeOwned;
 
+use crate::address::without_credentials;
 use crate::cli::{ApiArgs, CallerArgs, LoginArgs};
 use crate::terminal::{escape, escape_lines};
 
@@ -109,13 +110,6 @@ pub(crate) fn client(login: &LoginArgs) -> Result<Client, String> {
     )
 }
 
-pub(crate) fn without_credentials(url: &Url) -> Url {
-    let mut url = url.clone();
-    // This only fails if there is no host.
-    let _ = (url.set_username(""), url.set_password(None));
-    url
-}
-
 /// The address of a page of the web UI, for the caller's tenant.
 pub(crate) fn ui_link(api: &ApiArgs, page: &str, parameters: &[(&str, &str)]) -> String {
     // Links are shared, so they have no credentials.
@@ -125,18 +119,6 @@ pub(crate) fn ui_link(api: &ApiArgs, page: &str, parameters: &[(&str, &str)]) ->
     url.set_query(None);
     url.set_fragment(None);
     UiAddress { url: url.into(), tenant: api.caller.tenant.clone() }.page(page, parameters)
-}
-
-/// Parses an address that was given with the option `flag`.
-///
-/// # Errors
-/// A message for users.
-pub(crate) fn url(flag: &str, text: &str) -> Result<Url, String> {
-    let parsed = Url::parse(text).map_err(|error| format!("{flag}: {text:?}: {error}"))?;
-    if !matches!(parsed.scheme(), "http" | "https") {
-        return Err(format!("{flag}: {text:?} is not an http:// or https:// address"));
-    }
-    Ok(parsed)
 }
 
 /// Appends a path to an address, which may have a prefix.
@@ -183,13 +165,5 @@ mod tests {
         let base = Url::parse("https://traces.example/tempo/").unwrap();
         let url = join_path(&base, "/api/search", &[("q", "{ a = \"b\" }")]);
         assert_eq!(url.as_str(), "https://traces.example/tempo/api/search?q=%7B+a+%3D+%22b%22+%7D");
-    }
-
-    #[test]
-    fn invalid_urls_are_refused() {
-        for wrong in ["", "localhost:4318", "ftp://a", "/v1/traces"] {
-            assert!(url("--url", wrong).unwrap_err().starts_with("--url"), "{wrong}");
-        }
-        assert!(url("--url", "https://a/b").is_ok());
     }
 }

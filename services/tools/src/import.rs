@@ -21,7 +21,8 @@ use reqwest::{Client, StatusCode, Url};
 use serde::Serialize;
 use serde_json::json;
 
-use crate::api_client::{client, describe_error, join_path, ui_link, url, with_credentials};
+use crate::address::url;
+use crate::api_client::{client, describe_error, join_path, ui_link, with_credentials};
 use crate::cli::{ApiArgs, CallerArgs, ImportArgs};
 use crate::query::{QueryCommandError, ResultStatus};
 use crate::terminal::{escape, format_json, print_note};

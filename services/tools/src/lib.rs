@@ -2,6 +2,7 @@
 //!
 //! Errors are messages for the user.
 
+mod address;
 mod api_client;
 pub mod blocks;
 pub mod catalog;

@@ -3,53 +3,20 @@
 //! Results go to standard output. Progress, warnings and hints go to standard error.
 
 mod client;
+mod error;
 pub mod metrics;
 pub mod search;
 mod text;
 pub mod trace;
-
-use std::io;
 
 use clew_api::PartialNotice;
 use clew_runtime::Clock;
 use clew_traceql::ast::QueryBody;
 
 use self::client::QueryClient;
+pub use self::error::QueryCommandError;
 use crate::cli::ApiArgs;
 use crate::terminal::{escape, print_note};
-
-/// Why a command did not print its whole result.
-#[derive(Debug, thiserror::Error)]
-pub enum QueryCommandError {
-    /// The query or an option has to be changed.
-    #[error("{0}")]
-    Invalid(String),
-    /// The cluster supports the request only after its upgrade is complete.
-    #[error("{0}")]
-    Unsupported(String),
-    #[error("{0}")]
-    Failed(String),
-    #[error("cannot write the result: {0}")]
-    Output(#[from] io::Error),
-}
-
-impl From<String> for QueryCommandError {
-    fn from(message: String) -> QueryCommandError {
-        QueryCommandError::Failed(message)
-    }
-}
-
-impl QueryCommandError {
-    /// Whether the reader has all that it wants, as `head` does. That is no failure.
-    pub fn is_closed_pipe(&self) -> bool {
-        matches!(self, QueryCommandError::Output(error) if error.kind() == io::ErrorKind::BrokenPipe)
-    }
-
-    /// An invalid query has the same code as an invalid command line.
-    pub fn exit_code(&self) -> u8 {
-        if matches!(self, QueryCommandError::Invalid(_)) { 2 } else { 1 }
-    }
-}
 
 /// Whether the server could read everything that a result depends on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -6,9 +6,9 @@ use clew_model::translated::jaeger;
 use serde_json::{Value, json};
 
 use crate::collector::SpanCollector;
-use crate::json::otlp::{pad_id, transcode_request};
 use crate::json::plain::{as_list, parse_span_kind, parse_status_code, to_key_value, to_text};
 use crate::json::raw::parse_value;
+use crate::json::transcode::{pad_id, transcode_request};
 use crate::signature::SpanSignature;
 use crate::table::TableRow;
 

@@ -6,9 +6,9 @@ use bytes::Bytes;
 use clew_model::time::parse_timestamp;
 use serde_json::{Value, json};
 
-use super::otlp::transcode_request;
 use super::plain::{as_list, parse_span_kind, parse_status_code, to_key_value, to_text};
 use super::raw::{VALUE_BYTES_MAX, parse_value};
+use super::transcode::transcode_request;
 
 pub(super) const FORMAT: &str = "Go stdout exporter";
 

@@ -3,15 +3,15 @@
 
 use bytes::Bytes;
 use clew_logs::LogRecordView;
-use clew_model::ModelError;
 use clew_model::otlp::envelope::CHILDREN;
-use clew_model::otlp::{Signal, json_to_protobuf, scan, transcode_json};
+use clew_model::otlp::{Signal, scan, transcode_json};
 use clew_model::wire::{ProtobufReader, begin_message, end_message, put_bytes_field};
 use serde_json::{Map, Value};
 
 use super::raw::parse_value;
 use super::record::JsonRecord;
 use super::scanner::{OTLP_LINE, RESOURCE_LINE};
+use super::transcode::{describe_error, pad_id, transcode_request};
 use super::{JsonReader, normalize_key};
 use crate::collector::{NO_SCAN_LIMITS, SpanCollector};
 use crate::error::ReadError;
@@ -332,10 +332,6 @@ fn transcode_field(level: OtlpLevel, name: &str, value: &str) -> Result<Bytes, S
     })
 }
 
-pub(crate) fn transcode_request(json: &str) -> Result<Bytes, String> {
-    json_to_protobuf(json.as_bytes(), &NO_SCAN_LIMITS).map(Bytes::from).map_err(describe_error)
-}
-
 /// A request that has nothing but this record.
 fn transcode_log_record(record: &str) -> Result<Vec<u8>, String> {
     let json = format!(r#"{{"resourceLogs":[{{"scopeLogs":[{{"logRecords":[{record}]}}]}}]}}"#);
@@ -348,14 +344,6 @@ fn has_valid_ids(request: &[u8]) -> bool {
     record.is_ok_and(|record| {
         matches!((record.trace_id.len(), record.span_id.len()), (0 | 16, 0 | 8))
     })
-}
-
-/// The message without its position, which is not that in the file.
-fn describe_error(error: ModelError) -> String {
-    match error {
-        ModelError::Json { message, .. } => message,
-        other => other.to_string(),
-    }
 }
 
 /// The content of the first field of a message.
@@ -395,10 +383,4 @@ fn repair_object(members: &mut Map<String, Value>) {
             _ => repair_value(value),
         }
     }
-}
-
-/// Restores the leading zeros of a hexadecimal ID.
-pub(crate) fn pad_id(id: &str, digits: usize) -> String {
-    let is_hex = !id.is_empty() && id.bytes().all(|byte| byte.is_ascii_hexdigit());
-    if is_hex { format!("{id:0>digits$}") } else { id.to_owned() }
 }

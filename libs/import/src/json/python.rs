@@ -6,11 +6,11 @@ use bytes::Bytes;
 use clew_model::time::parse_timestamp;
 use serde_json::{Value, json};
 
-use super::otlp::{pad_id, transcode_request};
 use super::plain::{
     NON_FINITE_KEY, as_list, parse_span_kind, parse_status_code, to_key_value, to_text,
 };
 use super::raw::{VALUE_BYTES_MAX, parse_value};
+use super::transcode::{pad_id, transcode_request};
 
 pub(super) const FORMAT: &str = "Python console exporter";
 

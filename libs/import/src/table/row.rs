@@ -9,8 +9,8 @@ use serde_json::{Map, Value, json};
 
 use super::TableLayout;
 use crate::collector::SpanCollector;
-use crate::json::otlp::{pad_id, transcode_request};
 use crate::json::plain::{to_key_value, to_text};
+use crate::json::transcode::{pad_id, transcode_request};
 
 /// The cells of a row by column.
 pub(crate) struct TableRow(pub(crate) BTreeMap<&'static str, Value>);

@@ -14,9 +14,9 @@ use http::HeaderMap;
 use super::error::ApiError;
 use super::partial::is_from_alert_rule;
 use super::query_string::QueryParams;
+use super::results_cache::MAX_AGE_PARAMETER;
 use crate::state::QuerierState;
 
-pub(crate) const MAX_AGE_PARAMETER: &str = "max_age";
 const MAX_AGE_HEADER: &str = "X-Clew-Max-Age";
 const COMPLETE_UNTIL_HEADER: &str = "x-clew-complete-until";
 

@@ -9,7 +9,6 @@ use super::error::ApiError;
 use super::header_choice::choose;
 use crate::config::QuerierConfig;
 use crate::tempo::client_options::ResponseFields;
-use crate::trace_reader::TRACE_TOO_LARGE;
 
 const ALLOW_PARTIAL_HEADER: &str = "x-clew-allow-partial";
 
@@ -152,6 +151,9 @@ pub(crate) fn is_from_alert_rule(headers: &HeaderMap) -> bool {
         None => headers.contains_key("x-rule-uid"),
     }
 }
+
+/// The [reason](MissingSources::reasons) if a trace exceeds `trace_bytes_max`.
+pub(crate) const TRACE_TOO_LARGE: &str = "trace_too_large";
 
 #[cfg(test)]
 mod tests {

@@ -135,6 +135,10 @@ fn decode(text: &str) -> Result<String, ApiError> {
         .map_err(|_| ApiError::bad_request("the query string is not valid UTF-8".to_owned()))
 }
 
+pub(crate) fn saturating_nanos(duration: Duration) -> u64 {
+    u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -18,7 +18,6 @@ use clew_runtime::Clock;
 use parking_lot::Mutex;
 
 use super::error::ApiError;
-use super::freshness::MAX_AGE_PARAMETER;
 use super::query_string::QueryParams;
 
 /// A response counts with at least this size, which limits their number.
@@ -152,6 +151,8 @@ impl<T: CacheableResult> ResultsCache<T> {
         slot
     }
 }
+
+pub(crate) const MAX_AGE_PARAMETER: &str = "max_age";
 
 #[cfg(test)]
 mod tests {

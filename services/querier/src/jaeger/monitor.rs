@@ -24,7 +24,8 @@ use super::params::{JaegerParams, required};
 use super::v1::encode;
 use super::{shown_service, stored_service};
 use crate::http::error::ApiError;
-use crate::trace_reader::{TraceReader, saturating_nanos};
+use crate::http::query_string::saturating_nanos;
+use crate::trace_reader::TraceReader;
 
 /// Jaeger's defaults.
 const DEFAULT_LOOKBACK: Duration = Duration::from_secs(3_600);

@@ -9,8 +9,8 @@ use clew_model::time::{SECOND_NANOS, format_rfc3339, parse_duration};
 use clew_model::{SpanId, TimeRange, TraceId, UnixNanos};
 use serde_json::{Map, Value, json};
 
+use super::definition::{ParameterType, ToolDefinition};
 use super::tokens::shorten_text;
-use super::tools::{ParameterType, ToolDefinition};
 use crate::http::error::ApiError;
 
 /// Names that the HTTP API or other servers use, in lower case and without separators.

@@ -12,8 +12,8 @@ use http::request::Parts;
 use serde_json::{Map, Value};
 
 use super::arguments::{TimeWindow, ToolArguments};
+use super::definition::ToolDefinition;
 use super::origin::ui_base_url;
-use super::tools::ToolDefinition;
 use crate::http::admission::run_admitted;
 use crate::http::error::ApiError;
 use crate::http::partial::PartialResponsePolicy;

@@ -10,8 +10,7 @@ use http::HeaderMap;
 use super::params::parse_scoped_query;
 use crate::http::error::ApiError;
 use crate::http::partial::is_from_alert_rule;
-use crate::http::query_string::QueryParams;
-use crate::trace_reader::saturating_nanos;
+use crate::http::query_string::{QueryParams, saturating_nanos};
 
 /// Parses a request for series or, with `instant`, for one value over the whole range.
 pub(crate) fn parse_metrics(

@@ -19,9 +19,8 @@ use super::logfmt;
 use super::paging::{PageParams, is_page_parameter};
 use super::tag_path::TagInPath;
 use crate::http::error::ApiError;
-use crate::http::query_string::QueryParams;
+use crate::http::query_string::{QueryParams, saturating_nanos};
 use crate::scope::{restrict_query, restrict_tag_filter};
-use crate::trace_reader::saturating_nanos;
 
 /// Parameters of a search that are never interpreted as tags.
 const RESERVED: [&str; 10] = [

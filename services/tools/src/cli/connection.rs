@@ -6,7 +6,7 @@ use clap::Args;
 use clew_config::Secret;
 use reqwest::Url;
 
-use crate::api_client::{url, without_credentials};
+use crate::address::{url, without_credentials};
 use crate::terminal::{escape, print_note};
 
 pub(super) const DEFAULT_URL: &str = "http://127.0.0.1:3200";

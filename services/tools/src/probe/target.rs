@@ -10,7 +10,8 @@ use reqwest::redirect::Policy;
 use reqwest::{Client, Url};
 use serde_json::Value;
 
-use crate::api_client::{self, join_path, url};
+use crate::address::{url, without_credentials};
+use crate::api_client::{self, join_path};
 use crate::cli::{CallerArgs, LoginArgs};
 
 /// Maximum size of a response. The traces are small, so anything larger is wrong.
@@ -88,7 +89,7 @@ pub(super) async fn get_ready(base: &Url, login: &LoginArgs, clock: &Clock) -> R
     let client =
         build_client(Policy::default(), ProxyPolicy::Direct, login.certificate.as_deref())?;
     let result = clock.timeout(READY_TIMEOUT, client.get(address.clone()).send()).await;
-    let address = api_client::without_credentials(&address);
+    let address = without_credentials(&address);
     let response = result.ok_or_else(|| format!("no response from {address}"))?;
     let response = response.map_err(|error| causes(&error))?;
     RequiredPort::API.check(response.headers())?;
