@@ -20,6 +20,7 @@ use crate::http::query::{QueryHandler, QueryOutcome};
 use crate::http::query_string::QueryParams;
 use crate::scope::{resolve_scope, resolve_service};
 use crate::state::QuerierState;
+use crate::tail_sampler::find_sampler;
 
 impl QueryHandler for ChangesQuery {
     const ROUTE: &str = "changes";
@@ -47,7 +48,10 @@ impl QueryHandler for ChangesQuery {
             is_hourly: self.hourly == Some(true),
         };
         let reader = TenantReader::new(&api.coordinator, tenants);
-        let PartialResult { value, missing } = find_changes(reader, &request).await?;
+        let sampler = find_sampler(api, tenants, &request.window).await?;
+        let reader = reader.with_sampler(sampler.value.as_ref());
+        let PartialResult { value, mut missing } = find_changes(reader, &request).await?;
+        missing.merge(sampler.missing);
         Ok(PartialResult {
             value: build_response(&value, PartialNotice::new(missing.message())),
             missing,
@@ -111,6 +115,7 @@ fn compared_release(
         verdict: each.verdict,
         old: stats(&each.old),
         new: stats(&each.new),
+        spans: each.spans.clone(),
     };
     let operations = &comparison.operations;
     ComparedRelease {
@@ -118,6 +123,7 @@ fn compared_release(
         share: rounded(release.share),
         series: release.shares.iter().map(|share| share.map(rounded)).collect(),
         verdict: comparison.verdict,
+        verdict_text: comparison.verdict.text().to_owned(),
         operations: operations.iter().take(RELEASE_OPERATIONS_MAX).map(operation).collect(),
         operations_total: operations.len(),
     }

@@ -42,7 +42,7 @@ fn has_bucket(options: &TryRulesArgs) -> bool {
 
 /// The rules in a file: one on each line, apart from empty lines and comments.
 pub(crate) fn read_rules(file: &Path) -> Result<Vec<String>, String> {
-    let text = std::fs::read_to_string(file);
+    let text = clew_config::read_text_file(file);
     Ok(split_rules(&text.map_err(|error| format!("{}: {error}", file.display()))?))
 }
 
@@ -72,12 +72,6 @@ async fn forecast(
         Ok(response) => response,
         Err(unreachable) => return Ok(Err(unreachable)),
     };
-    if response.status == 404 {
-        let message = format!(
-            "this server has no {FORECAST_PATH}: upgrade it, or read its bucket with --addr and --config"
-        );
-        return Err(client.with_address(&message).into());
-    }
     let text = match options.json {
         true => format_pretty_json(&client.decode(&response)?),
         false => format_forecast(&client.decode(&response)?, api, options.file.is_none()),

@@ -13,7 +13,6 @@ use super::compaction::PlannedJob;
 use super::neighbours::OBJECTS_MAX;
 use super::options::{CompactionOptions, nanos};
 use crate::compaction::JOB_INPUTS_MAX;
-use crate::feature::FeatureLevel;
 use crate::key::ObjectKey;
 use crate::object::{ObjectMeta, ROLLUP_LEVEL, TenantBlock};
 use crate::object_map::ChunkBounds;
@@ -70,8 +69,7 @@ impl CatalogState {
         now: impl AgeSource,
     ) -> bool {
         let age = now.age(object.data_at);
-        self.feature_level >= FeatureLevel::ROLLUP_RETENTION
-            && options.rollups.is_some_and(|kept| age < kept)
+        options.rollups.is_some_and(|kept| age < kept)
             && !object.is_rollup_only()
             && object.tenants.iter().all(|block| self.is_expired(object, block, options, now))
             && !self.is_parked(&object.key)
@@ -133,12 +131,14 @@ impl CatalogState {
             for object in objects.filter(|it| !it.is_rollup_only() && order(it) > order(last)) {
                 let Some(later) = object.block(tenant).filter(|it| it.spans > 0) else { continue };
                 let may_share_spans = |block: &&TenantBlock| {
-                    (later.splits > 0 || block.splits > 0 && object.shard() == last.shard())
+                    (later.splits > 0 || block.splits > 0)
                         && later.min_time <= block.time_bound()
                         && block.min_time <= later.time_bound()
                 };
                 if blocks.iter().any(may_share_spans) {
-                    let rank = (object.shard() != last.shard(), order(object));
+                    // A copy in another shard is only unmarked if an input had it as a fallback.
+                    let is_elsewhere = object.shard() != last.shard();
+                    let rank = (is_elsewhere, is_elsewhere && later.splits == 0, order(object));
                     let reduced = || ObjectMeta { tenants: Vec::new(), ..**object };
                     found.entry(rank).or_insert_with(reduced).tenants.push(later.clone());
                 }

@@ -11,7 +11,6 @@ pub(crate) mod scan;
 
 use async_trait::async_trait;
 use clew_block::StepGrid;
-use clew_catalog::FeatureLevel;
 use clew_model::{TenantId, TimeRange, UnixNanos};
 use clew_proto::query::v1 as query;
 use clew_proto::query::v1::Inspected;
@@ -231,11 +230,7 @@ impl QueryCoordinator {
                 let long = Static::Duration(LONG_SPAN_NANOS.cast_signed());
                 FieldExpr::compare(FieldRef::intrinsic(Intrinsic::Duration), op, long)
             };
-            let classes =
-                match self.context.router.feature_level() >= FeatureLevel::PARTITIONED_ROLLUPS {
-                    true => vec![(duration(CompareOp::Le), false), (duration(CompareOp::Gt), true)],
-                    false => vec![(FieldExpr::TRUE, false)],
-                };
+            let classes = [(duration(CompareOp::Le), false), (duration(CompareOp::Gt), true)];
             let mut parts = Vec::new();
             for SpanCountQuery { filter, as_stored } in queries {
                 for (class, by_end) in &classes {
@@ -294,13 +289,11 @@ impl QueryCoordinator {
         grid: StepGrid,
     ) -> Result<MetricsScan<'static>, ServiceError> {
         let weight_attribute = self.context.config.query.weight_attribute.clone();
-        let split_by_result =
-            self.context.router.feature_level() >= FeatureLevel::SPLIT_TRACES_BY_RESULT;
         let parsed = ParsedQuery::from(Query::metrics(subquery));
         let request = query::MetricsRequest {
             query: parsed.text().to_owned(),
             weight_attribute,
-            split_by_result,
+            split_by_result: true,
             ..with_grid(request, grid)
         };
         MetricsScan::new(&self.context, parsed, request)

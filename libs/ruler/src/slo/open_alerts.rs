@@ -1,5 +1,5 @@
 //! Keeps the alerts that webhooks have been told of in the catalog, so that the next holder of the
-//! lease ends them, and does not repeat them. See `docs/design/slo-records.md`.
+//! lease ends them, and does not repeat them.
 
 use std::time::Duration;
 
@@ -50,7 +50,7 @@ impl<'a> OpenAlertStore<'a> {
 
     /// The alerts that the last holder of the lease has left open. They are only returned once.
     pub(super) async fn take_over(&mut self) -> Result<Option<Vec<OpenAlert>>, ServiceError> {
-        if self.stored.is_some() || !self.ruler.coordinator.supports_slo_records() {
+        if self.stored.is_some() {
             return Ok(None);
         }
         let records = self.ruler.stored_records(&TenantId::single()).await?;

@@ -8,7 +8,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use clew_catalog::FeatureLevel;
 use clew_model::{TenantId, TimeRange, inject_bug};
 use clew_proto::query::v1::{HeadSums, HeadSumsRequest, HeadSumsResponse};
 use clew_rollup::{FamilySet, SeriesFamily};
@@ -31,21 +30,21 @@ const DEMAND_DURATION: Duration = Duration::from_secs(90);
 
 /// What requests have asked of one family.
 #[derive(Debug, Clone, Copy)]
-struct FamilyDemand {
+struct HeadSumsRequirement {
     max_age: Duration,
     until: Duration,
 }
 
 #[derive(Default)]
 struct TenantHeadSums {
-    demands: BTreeMap<SeriesFamily, FamilyDemand>,
+    demands: BTreeMap<SeriesFamily, HeadSumsRequirement>,
     latest: Option<DatedSums>,
 }
 
 /// Where the head sums are listed.
 #[derive(Default)]
 pub(crate) struct HeadSumsDirectory {
-    /// The querier that writes checkpoints, unless it is this one.
+    /// The querier that writes checkpoints. `None` if this process does.
     pub(in crate::rollup_cache) writer: Mutex<Option<PeerQuerier>>,
     /// The tenants for which this querier writes checkpoints.
     tenants: Mutex<BTreeMap<String, TenantHeadSums>>,
@@ -65,9 +64,10 @@ impl HeadSumsDirectory {
         let mut tenants = self.tenants.lock();
         let Some(tenant) = tenants.get_mut(&request.tenant) else { return Default::default() };
         let max_age = Duration::from_millis(request.max_age_millis).min(MAX_AGE_LIMIT);
-        let wanted = FamilyDemand { max_age, until: now + DEMAND_DURATION };
+        let wanted = HeadSumsRequirement { max_age, until: now + DEMAND_DURATION };
         for family in FamilySet::from_bits(request.families).iter() {
-            let is_stricter = |known: &FamilyDemand| known.max_age < max_age && known.until > now;
+            let is_stricter =
+                |known: &HeadSumsRequirement| known.max_age < max_age && known.until > now;
             if max_age >= DEMANDED_AGE_MIN && !tenant.demands.get(&family).is_some_and(is_stricter)
             {
                 tenant.demands.insert(family, wanted);
@@ -121,9 +121,6 @@ impl HeadSumsDirectory {
     ) -> Option<(TenantSnapshot, Duration)> {
         let freshness = ReadFreshness::current()?;
         let max_age = freshness.max_age().filter(|age| !age.is_zero())?;
-        if context.router.feature_level() < FeatureLevel::DIVIDED_CHECKPOINTS {
-            return None;
-        }
         let mut snapshot = context.snapshots.take(tenant, ShardSelection::BlocksOnly).await.ok()?;
         context.checkpoint_start(&snapshot)?;
         let misses = u64::from(max_age >= DEMANDED_AGE_MIN);
