@@ -12,7 +12,7 @@ use clew_model::wire::{ProtobufReader, WireError};
 use clew_model::{Trace, TraceId, UnixNanos};
 use http::StatusCode;
 
-use super::{ResponseDifferences, excerpt};
+use super::mismatch::{ResponseDifferences, excerpt};
 
 /// The content of a span, independent of how it is encoded and in which order its attributes are.
 type SpanContent = String;
