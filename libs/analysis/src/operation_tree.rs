@@ -198,7 +198,8 @@ impl EndpointScan<'_> {
             nanos_min: nanos_min.unwrap_or(0),
             policy: reader.sampling_policy().cloned(),
         };
-        let search = SearchRequest { query, range: Some(range), ..SearchRequest::default() };
+        let search =
+            SearchRequest { query: query.into(), range: Some(range), ..SearchRequest::default() };
         let (mut cursor, mut spans) = (reader.start_sample(&search, TRACES_MAX)?, 0);
         if stored >= FREQUENT_REQUESTS
             && !request.is_slowest

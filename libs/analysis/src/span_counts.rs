@@ -23,7 +23,7 @@ pub(crate) async fn count_in_steps(
 ) -> Result<PartialResult<Vec<StepSeries>>, ServiceError> {
     let by = by.map(|field| format!(" by ({field})")).unwrap_or_default();
     let parameters = MetricsParams {
-        query: format!("{query} | count_over_time(){by}"),
+        query: format!("{query} | count_over_time(){by}").into(),
         start: Some(grid.after()),
         end: Some(grid.until()),
         instant: true,
@@ -58,7 +58,8 @@ impl ServiceCountQuery<'_> {
         fields.extend(environments.iter().map(String::as_str).chain([by]));
         let nanos = |minutes: u32| u64::from(minutes) * MINUTE_NANOS;
         let parameters = MetricsParams {
-            query: format!("{{ {condition} }} | count_over_time() by ({})", fields.join(", ")),
+            query: format!("{{ {condition} }} | count_over_time() by ({})", fields.join(", "))
+                .into(),
             start: Some(nanos(minutes.start)),
             end: Some(nanos(minutes.end).saturating_sub(1)),
             instant: true,

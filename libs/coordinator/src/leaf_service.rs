@@ -188,7 +188,8 @@ impl QueryContext {
                 scope.respond(&TagScan::new(request), deferred).await
             }
             LeafOperation::Metrics(request) => {
-                scope.respond(&MetricsScan::new(self, request)?, deferred).await
+                let query = request.query.as_str().into();
+                scope.respond(&MetricsScan::new(self, query, request)?, deferred).await
             }
             LeafOperation::Rollup(request) => {
                 scope

@@ -298,7 +298,7 @@ async fn search(
 
 fn traces_request(query: String, minutes: Range<Minute>) -> SearchRequest {
     SearchRequest {
-        query,
+        query: query.into(),
         range: Some(time_range(minutes.start, minutes.end.max(minutes.start + 1))),
         limit: TRACES,
         spans_per_spanset: 1,

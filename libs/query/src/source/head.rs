@@ -20,14 +20,16 @@ use parking_lot::RwLock;
 
 use self::rollup::{SettledTraces, TableRows};
 use self::snapshot::TableSnapshot;
+use super::info::SourceInfo;
 use crate::metrics::{CountedSpanIds, MetricsPlan, SourceMetrics, StoredColumn, aggregate_source};
 use crate::plan::SearchPlan;
 use crate::projection::Projection;
 use crate::rollup::{IndexRollup, RollupPlan, RollupSum, SourceSpanTrees, find_span_trees};
 use crate::search::evaluate_traces;
-use crate::select::candidates::{CandidateTrace, SelectedTraces, TraceSelection, TraceTest};
+use crate::select::candidate_trace::CandidateTrace;
+use crate::select::candidates::{SelectedTraces, TraceSelection, TraceTest};
 use crate::select::{IndexReader, RowIndex, exact_rows, select};
-use crate::source::{SourceInfo, SourceKind, SpanSource};
+use crate::source::SpanSource;
 use crate::tags::{TagField, collect_long_values};
 use crate::{QueryError, SplitSet};
 
@@ -98,7 +100,6 @@ impl TableSource {
                 table.start_end().filter(|(_, end)| *end > 0).unwrap_or((0, u64::MAX));
             SourceInfo {
                 name: Arc::from(name),
-                kind: SourceKind::Head,
                 spans: u64::from(table.row_count().min(rows_max)),
                 traces: u64::from(table.trace_count()),
                 bytes: table.memory_bytes() as u64,
@@ -188,11 +189,12 @@ impl SpanSource for TableSource {
         let name = Arc::clone(&self.info.name);
         let done = self
             .compute(move |table, rows_max| {
-                let results =
-                    search_results::build_results(table, rows_max, &plan, &matches, &ordinals)?;
+                let snapshot = TableSnapshot::new(table, rows_max);
+                let (entries, undecided) =
+                    search_results::build_results(snapshot, &plan, &matches, &ordinals)?;
                 let fetch = |ordinal: &u32| Trace::merge([table.fetch(*ordinal, rows_max)?]);
-                let traces: Vec<Trace> = results.with_duplicates.iter().filter_map(fetch).collect();
-                Ok((results.entries, evaluate_traces(&traces, &plan, &name)))
+                let traces: Vec<Trace> = undecided.iter().filter_map(fetch).collect();
+                Ok((entries, evaluate_traces(&traces, &plan, &name)))
             })
             .await?;
         let (mut entries, evaluated) = done;

@@ -17,10 +17,9 @@ use clew_traceql::eval::SpanFilter;
 use clew_traceql::plan::{AttributeScope, Intrinsic};
 use clew_traceql::{EvalError, FieldExpr, FieldRef, parse, parse_unfinished, tag_filter};
 
-use crate::eval::pipeline::{CompiledPipeline, DecodedTraceSpans};
+use crate::eval::pipeline::{CompiledPipeline, DecodedTraceSpans, as_single_filter};
 use crate::eval::trace_view::{TraceView, span_values};
 use crate::logs::LogPlan;
-use crate::plan::as_single_filter;
 use crate::select::candidates::TraceSelection;
 use crate::split::split_set::SplitSet;
 use crate::tags::TagField;
@@ -97,10 +96,7 @@ impl TagQuery {
             .then(|| FieldRef::intrinsic(Intrinsic::EventName));
         let listed = field.map(|field| field.0.clone()).or(names).filter(FieldRef::is_event);
         stages.extend(listed.map(|field| PipelineStage::Select(vec![field])));
-        LogPlan::new(&ast::Query {
-            body: QueryBody::Search(ast::Pipeline { stages }),
-            hints: Vec::new(),
-        })
+        LogPlan::new(&ast::Query::new(QueryBody::Search(ast::Pipeline { stages })))
     }
 }
 
