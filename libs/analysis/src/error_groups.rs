@@ -123,7 +123,7 @@ impl ReportedGroup {
         let key = self.group.key.map(|key| key.to_string()).unwrap_or_default();
         let parts =
             [&*service.environment, &service.namespace, &service.name, operation, peer, &key];
-        parts.iter().fold(0, |seed, part| clew_ring::hash::hash(seed, part.as_bytes()))
+        parts.iter().fold(0, |seed, part| clew_model::hash::hash(seed, part.as_bytes()))
     }
 
     /// The error of the newest example. `None` if no span of the group could be read.

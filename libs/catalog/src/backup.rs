@@ -3,11 +3,12 @@
 //!
 //! A backup is, with numbers in little-endian: magic (8 bytes) | length of the summary (4) | hash
 //! of the summary (8) | summary (protobuf) | the catalog as [`CatalogState::encode`] gives it. The summary
-//! holds length and hash of the catalog. Hashes are those of [`clew_ring::hash`]. Reading the first
+//! holds length and hash of the catalog. Hashes are those of [`clew_model::hash`]. Reading the first
 //! [`BACKUP_HEAD_BYTES`] is enough for the summary of any but very large clusters.
 
 use clew_model::UnixNanos;
-use clew_ring::{ShardId, hash};
+use clew_model::hash;
+use clew_ring::ShardId;
 
 use crate::error::CatalogDecodeError;
 use crate::ids::{ClusterId, Incarnation, LogPosition};

@@ -22,8 +22,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use clew_model::hash::hash;
 use clew_model::{TenantId, TraceId, UnixNanos};
-use clew_ring::hash::hash;
 
 pub use self::key::{EvidenceKey, EvidenceSubject};
 use crate::changes::ChangeKind;

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use clew_model::TenantId;
+use clew_model::hash::hash;
 use clew_ring::ShardId;
-use clew_ring::hash::hash;
 
 use crate::ids::ClusterId;
 use crate::key::ObjectKey;

@@ -11,7 +11,6 @@
 //!   a tenant uses, and [`TenantRing::candidate_shards`] the shards of a trace.
 //! - [`balance_replicas`]: spreads replicas and leaders over the nodes. Only the metastore runs it.
 
-pub mod hash;
 mod map;
 mod node;
 mod placement;

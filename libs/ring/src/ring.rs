@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use clew_model::{TenantId, TraceId};
 
-use crate::hash::hash;
 use crate::map::{MapGeneration, MapShard, ShardId};
 use crate::table::RingTable;
+use clew_model::hash::hash;
 
 /// Number of candidate shards of a trace, if there are enough: its home and two fallbacks.
 const CANDIDATES: usize = 3;

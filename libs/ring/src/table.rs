@@ -10,8 +10,8 @@ use std::hash::{Hash, Hasher};
 use clew_model::hash::fmix64;
 use consistent_hash::{Node, RingHash, StaticHashRing};
 
-use crate::hash::hash;
 use crate::map::{MapShard, ShardId};
+use clew_model::hash::hash;
 
 /// Points of each shard on the ring. More points balance better: the shares of shards differ by
 /// about 1/sqrt(points), here 6 %. Part of the placement function: never changed.

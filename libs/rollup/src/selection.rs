@@ -23,7 +23,7 @@ pub enum ServiceSet {
 
 /// The hash by which stored rollups are partitioned, so it can never change.
 pub fn service_hash(name: &str) -> u32 {
-    (clew_ring::hash::hash(0, name.as_bytes()) >> 32) as u32
+    (clew_model::hash::hash(0, name.as_bytes()) >> 32) as u32
 }
 
 impl ServiceSet {

@@ -62,7 +62,7 @@ impl Slo {
     /// name, target or window changes.
     pub fn key(&self) -> u64 {
         let [good, _] = self.conditions();
-        clew_ring::hash::hash(0, format!("{{ {good} }}{}", self.total.text()).as_bytes())
+        clew_model::hash::hash(0, format!("{{ {good} }}{}", self.total.text()).as_bytes())
     }
 
     /// Its window in minutes.

@@ -155,7 +155,7 @@ impl UsageSample {
             if let Some(operation) = entry(&mut service.operations, &without_ids(span.view.name)) {
                 operation.spans.add(span, true);
                 if operation.variants.len() < ID_VARIANTS_MIN {
-                    operation.variants.insert(clew_ring::hash::hash(0, span.view.name.as_bytes()));
+                    operation.variants.insert(clew_model::hash::hash(0, span.view.name.as_bytes()));
                 }
             }
             service.inspect_content(span, is_typical, &mut self.harmless);

@@ -18,7 +18,7 @@ use clew_catalog::{
 };
 use clew_metastore_client::{MetastoreClient, ViewScope};
 use clew_model::TenantId;
-use clew_ring::hash::hash;
+use clew_model::hash::hash;
 use clew_runtime::{Deps, StopToken};
 use clew_storage::Bucket;
 

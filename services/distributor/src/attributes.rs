@@ -148,7 +148,7 @@ impl HeavyAttributes {
 fn sample<T>(items: &[T], seed: u64) -> impl Iterator<Item = (&T, u64)> {
     items.chunks(ONE_IN).zip(0u64..).filter_map(move |(chunk, number)| {
         let weight = chunk.len() as u64;
-        let at = clew_ring::hash::hash(seed, &number.to_le_bytes()) % weight;
+        let at = clew_model::hash::hash(seed, &number.to_le_bytes()) % weight;
         Some((chunk.get(usize::try_from(at).ok()?)?, weight))
     })
 }

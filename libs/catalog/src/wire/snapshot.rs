@@ -97,7 +97,7 @@ impl CatalogState {
 
     /// A hash of the whole catalog: replicas that applied the same log have the same.
     pub fn state_hash(&self) -> u64 {
-        clew_ring::hash::hash(0, &self.encode())
+        clew_model::hash::hash(0, &self.encode())
     }
 }
 

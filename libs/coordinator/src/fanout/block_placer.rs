@@ -15,9 +15,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use clew_catalog::NodeId;
+use clew_model::hash::hash;
 use clew_net::rpc::Channel;
 use clew_proto::query::v1::block_service_client::BlockServiceClient;
-use clew_ring::hash::hash;
 use clew_runtime::Clock;
 use clew_storage::RetryBudget;
 use parking_lot::Mutex;

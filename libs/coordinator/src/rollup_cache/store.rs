@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use clew_catalog::ObjectKey;
+use clew_model::hash::hash;
 use clew_model::{ErrorKind, TenantId};
 use clew_proto::query::v1::RollupCheckpoint;
-use clew_ring::hash::hash;
 use clew_rollup::{DIRECTORY_READ_BYTES, RollupDecodeError, RollupDirectory, verify_chunks};
 use clew_runtime::{Clock, ServiceError};
 use clew_storage::{Bucket, BucketError};

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use clew_catalog::{ObjectKey, TenantBlock};
 use clew_model::TraceId;
+use clew_model::hash::hash;
 use clew_query::DeletedNames;
-use clew_ring::hash::hash;
 
 /// A block to read.
 #[derive(Debug, Clone)]

@@ -36,7 +36,7 @@ impl DeletedNames {
 
     /// The hash by which a name is known.
     pub fn hash_name(name: &str) -> u64 {
-        clew_ring::hash::hash(SEED, DeletedNames::truncate_name(name).as_bytes())
+        clew_model::hash::hash(SEED, DeletedNames::truncate_name(name).as_bytes())
     }
 
     /// The hashes, ascending.

@@ -57,7 +57,7 @@ fn fleet(services: u64) -> Rollup {
         let series = RollupSeries::Operation { service, name, kind: 2, status: 0, detail };
         for minute in 0..60 {
             let nanos =
-                clew_ring::hash::hash(number * 10 + operation, &u32::to_le_bytes(minute)) >> 36;
+                clew_model::hash::hash(number * 10 + operation, &u32::to_le_bytes(minute)) >> 36;
             rollup.stats_mut(minute, &series).count(nanos, false, 100);
         }
     }

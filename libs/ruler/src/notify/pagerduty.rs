@@ -28,7 +28,7 @@ fn dedup_key(alert_key: &str) -> String {
     if alert_key.len() <= FIELD_BYTES_MAX {
         return alert_key.to_owned();
     }
-    format!("{:016x}", clew_ring::hash::hash(0, alert_key.as_bytes()))
+    format!("{:016x}", clew_model::hash::hash(0, alert_key.as_bytes()))
 }
 
 /// The events to send, in this order. Repeating them does no harm.

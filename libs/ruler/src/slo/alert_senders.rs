@@ -388,12 +388,12 @@ async fn post_changes(
 fn describe((_, identity): &AlertKey, alert: &PostedAlert) -> WebhookMessage {
     let PostedAlert { labels, severity, state, .. } = alert;
     // The ID depends on no time, so it is the same after a restart.
-    let alert_id = clew_ring::hash::hash(0, json!(identity).to_string().as_bytes());
+    let alert_id = clew_model::hash::hash(0, json!(identity).to_string().as_bytes());
     let (status, title) = match state.resolved_at {
         Some(_) => ("resolved", "The alert has ended"),
         None => ("firing", "New alert"),
     };
-    let id = clew_ring::hash::hash(state.starts_at.0, json!(labels).to_string().as_bytes());
+    let id = clew_model::hash::hash(state.starts_at.0, json!(labels).to_string().as_bytes());
     let key = format!("{id:016x}-{status}");
     let annotation = |name: &str| state.annotations[name].as_str();
     let [summary, description] =

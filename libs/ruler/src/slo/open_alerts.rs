@@ -78,7 +78,7 @@ impl<'a> OpenAlertStore<'a> {
 }
 
 fn record_key(number: u64) -> u64 {
-    clew_ring::hash::hash(number, b"open alerts")
+    clew_model::hash::hash(number, b"open alerts")
 }
 
 /// The records with alerts, in the order of their numbers.

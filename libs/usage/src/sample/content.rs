@@ -3,13 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use clew_model::hash::hash;
 use clew_model::otlp::AnyValueView;
 use clew_model::otlp::view::{
     KeyValueView, array_elements, list_entries, resource_attributes, status,
 };
 use clew_model::semconv::ErrorRole;
 use clew_redaction::{SecretKind, find_masked_secret, find_secret};
-use clew_ring::hash::hash;
 use clew_rollup::AttributeOwner;
 
 use super::{InspectedSpan, ServiceSample, entry};

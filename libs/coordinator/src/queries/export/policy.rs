@@ -73,5 +73,5 @@ impl ExportPolicy {
 
 /// Whether a trace is in the sample of one in `one_in`. Doubling that number leaves a subset.
 pub(super) fn is_in_sample(id: TraceId, one_in: u64) -> bool {
-    one_in == 1 || clew_ring::hash::hash(SAMPLE_SEED, &id.0).is_multiple_of(one_in)
+    one_in == 1 || clew_model::hash::hash(SAMPLE_SEED, &id.0).is_multiple_of(one_in)
 }

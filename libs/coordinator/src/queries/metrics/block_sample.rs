@@ -120,8 +120,8 @@ pub(super) fn thinning(spans: f64, spans_max: u64) -> u32 {
 
 #[cfg(test)]
 mod tests {
+    use clew_model::hash::hash;
     use clew_model::time::SECOND_NANOS;
-    use clew_ring::hash::hash;
 
     use super::*;
 

@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use clew_catalog::ObjectKey;
 use clew_model::TenantId;
+use clew_model::hash::hash;
 use clew_proto::query::v1::RollupCheckpoint;
 use clew_proto::query::v1::rollup_checkpoint::Run;
-use clew_ring::hash::hash;
 use clew_runtime::ServiceError;
 
 use crate::rollup_cache::store::{ObjectListing, RollupStore, StoredRollup, tenant_hash};

@@ -5,11 +5,11 @@ use std::sync::Arc;
 
 use clew_block::BlockFooter;
 use clew_catalog::{ObjectKey, ShardId, ShardView};
+use clew_model::hash::hash;
 use clew_model::time::HOUR_NANOS;
 use clew_model::{UnixNanos, inject_bug};
 use clew_proto::query::v1::RollupCheckpoint;
 use clew_proto::query::v1::rollup_checkpoint::{Block, Watermark};
-use clew_ring::hash::hash;
 use clew_rollup::{Minute, RollupOptions, to_minute};
 use clew_runtime::ServiceError;
 use futures::stream::{self, StreamExt};

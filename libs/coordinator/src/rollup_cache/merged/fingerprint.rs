@@ -5,8 +5,8 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use clew_catalog::{CatalogView, ObjectMeta, TenantBlock};
+use clew_model::hash::hash;
 use clew_model::{TenantId, TimeRange, UnixNanos, inject_bug};
-use clew_ring::hash::hash;
 use clew_rollup::{RollupOptions, to_minute};
 
 use super::period::{PERIOD_LENGTHS, RollupPeriod, time_range};
