@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clew_catalog::CatalogRequest;
-use clew_metastore_client::MetastoreClient;
+use clew_cluster_client::MetastoreClient;
 use clew_net::rpc::Channel;
 use clew_query::DiskCache;
 use clew_rollup::RollupOptions;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clew_catalog::{AcquireLease, LeaseOutcome};
-use clew_metastore_client::MetastoreClient;
+use clew_cluster_client::MetastoreClient;
 use clew_runtime::{Clock, ServiceError};
 
 use crate::fanout::context::QueryContext;

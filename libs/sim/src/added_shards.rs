@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use clew_catalog::{AddGeneration, CatalogState};
-use clew_metastore_client::MetastoreClient;
+use clew_cluster_client::MetastoreClient;
 use clew_net::rpc::Channel;
 use clew_wiring::Role;
 

@@ -7,7 +7,7 @@ use clew_catalog::{
     BackupKey, CatalogRequest, ResumeRetention, SetSampling, SetTenant, TenantSampling,
     TenantSettings,
 };
-use clew_metastore_client::MetastoreClient;
+use clew_cluster_client::MetastoreClient;
 use clew_model::TenantId;
 use clew_net::rpc::{Channel, ChannelPool};
 use clew_proto::metastore::v1::catalog_service_client::CatalogServiceClient;

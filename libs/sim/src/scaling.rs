@@ -7,7 +7,7 @@ use clew_catalog::{
     AddGeneration, CatalogRequest, CatalogState, ForgetNode, ForgetNodeOutcome, NodeState,
     ReplicaId, SetNodeState,
 };
-use clew_metastore_client::MetastoreClient;
+use clew_cluster_client::MetastoreClient;
 use clew_model::ErrorKind;
 use clew_ring::NodeId;
 use clew_runtime::ServiceError;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clew_catalog::{SharedTopology, Topology};
-use clew_metastore_client::MetastoreClient;
+use clew_cluster_client::MetastoreClient;
 use clew_model::ErrorKind;
 use clew_net::rpc::{Channel, MESSAGE_BYTES_MAX};
 use clew_proto::metastore::v1::cluster_service_client::ClusterServiceClient;

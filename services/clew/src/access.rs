@@ -24,9 +24,9 @@ use clew_access::{
     Credentials, JwtIssuer, RouteTable, SigningKeys, TokenHash, WRITE, check_site, has_admin_token,
     requested_host,
 };
+use clew_cluster_client::MetastoreClient;
 use clew_config::ConfigError;
 use clew_config::watched_file::WatchedFile;
-use clew_metastore_client::MetastoreClient;
 use clew_net::http_server::ConnectionId;
 use clew_net::tls::ClientNames;
 use clew_runtime::{Clock, Deps, StopToken};

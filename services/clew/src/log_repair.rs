@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use clew_catalog::{FeatureLevel, Incarnation, RecordGap, ShardId};
+use clew_cluster_client::MetastoreClient;
 use clew_ingester::DISK_ID_FILE;
-use clew_metastore_client::MetastoreClient;
 use clew_raft::{DamagedLog, DroppedTail, GroupId, RaftGroupError};
 use clew_runtime::disk::write_synced;
 use clew_runtime::{Clock, Deps};

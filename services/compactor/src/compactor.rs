@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use clew_catalog::{JobSpec, RequestId, SharedTopology};
+use clew_cluster_client::ShardClient;
 use clew_model::ErrorKind;
 use clew_net::rpc::{Channel, ChannelPool};
 use clew_proto::metastore::v1::LeaseRequest;
 use clew_ring::NodeId;
 use clew_runtime::{Deps, ServiceError, StopToken};
-use clew_shard_client::ShardClient;
 use clew_storage::Bucket;
 use futures::future::BoxFuture;
 use futures::future::join_all;

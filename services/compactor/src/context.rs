@@ -2,10 +2,10 @@
 
 use clew_block::CompactionMeta;
 use clew_catalog::{FeatureLevel, Generation};
+use clew_cluster_client::ShardClient;
 use clew_model::semconv::CountingRules;
 use clew_rollup::{Rollup, RollupOptions, RollupSelection};
 use clew_runtime::Deps;
-use clew_shard_client::ShardClient;
 use clew_storage::Bucket;
 
 use crate::metrics::CompactorMetrics;

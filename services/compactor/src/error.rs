@@ -2,7 +2,7 @@
 
 use clew_block::BlockError;
 use clew_catalog::{CommandError, ObjectKey, ShardId};
-use clew_metastore_client::ApplyError;
+use clew_cluster_client::ApplyError;
 use clew_model::ErrorKind;
 use clew_runtime::ServiceError;
 use clew_runtime::tasks::TaskError;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use clew_catalog::CatalogRequest;
-use clew_metastore_client::MetastoreClient;
+use clew_cluster_client::MetastoreClient;
 use clew_net::rpc::{Channel, MESSAGE_BYTES_MAX};
 use clew_proto::metastore::v1::cluster_service_client::ClusterServiceClient;
 use clew_proto::metastore::v1::compaction_service_client::CompactionServiceClient;

@@ -9,10 +9,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use clew_catalog::{JobSpec, ObjectKey, ObjectMeta, OrphanCheckSpec, SharedTopology};
+use clew_cluster_client::{PROBE_TRACES_MAX, ProbeDepth, TraceProbe};
 use clew_model::logs::pause_max;
 use clew_model::{OrphanCheck, TenantId, TimeInterval, TraceId, inject_bug};
 use clew_ring::ShardId;
-use clew_shard_client::{PROBE_TRACES_MAX, ProbeDepth, TraceProbe};
 
 use crate::CompactorError;
 use crate::compactor::CompactionWorker;

@@ -16,7 +16,7 @@ use clew_catalog::{
     CatalogView, ConfirmErased, CopyHolder, NodeId, NodeState, PendingErasures, RoleSet, ShardId,
     SkipIndexKey, SkipIndexKind, Topology,
 };
-use clew_metastore_client::{MetastoreClient, ViewScope};
+use clew_cluster_client::{MetastoreClient, ViewScope};
 use clew_model::TenantId;
 use clew_model::hash::hash;
 use clew_runtime::{Deps, StopToken};

@@ -12,9 +12,9 @@ use std::time::Duration;
 
 use clew_block::{SplitIds, TraceFilter};
 use clew_catalog::{Generation, JobSpec};
+use clew_cluster_client::{ProbeDepth, TraceProbe};
 use clew_model::{TenantId, TimeInterval, TraceId, inject_bug};
 use clew_ring::{ShardId, TenantRing};
-use clew_shard_client::{ProbeDepth, TraceProbe};
 
 use crate::CompactorError;
 use crate::compactor::CompactionWorker;

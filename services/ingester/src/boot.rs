@@ -6,7 +6,7 @@ use std::sync::Arc;
 use clew_catalog::{
     DiskId, FeatureRange, RegisterNode, ReplicaId, RoleSet, SharedTopology, Topology,
 };
-use clew_metastore_client::MetastoreClient;
+use clew_cluster_client::{MetastoreClient, ShardClient};
 use clew_model::id::{from_hex, to_hex};
 use clew_net::rpc::{Channel, ChannelPool};
 use clew_proto::metastore::v1::ReplicaReport;
@@ -16,7 +16,6 @@ use clew_raft::{GroupId, RaftHost};
 use clew_ring::NodeId;
 use clew_runtime::disk::write_synced;
 use clew_runtime::{Deps, StopToken};
-use clew_shard_client::ShardClient;
 use clew_storage::Bucket;
 use futures::future::BoxFuture;
 use futures::future::join_all;

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clew_catalog::{CatalogView, ConfirmErased, CopyHolder, ShardId, SharedTopology};
-use clew_metastore_client::MetastoreClient;
+use clew_cluster_client::MetastoreClient;
 use clew_raft::{GroupId, RaftHost, remove_damaged_copies};
 use clew_runtime::Clock;
 use tokio::sync::watch;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use clew_catalog::Incarnation;
-use clew_metastore_client::ApplyError;
+use clew_cluster_client::ApplyError;
 use clew_model::ErrorKind;
 use clew_ring::ShardId;
 use clew_runtime::ServiceError;

@@ -18,14 +18,13 @@ use clew_catalog::{
     ClaimLog, ClaimLogOutcome, Incarnation, ReplicaId, ShardLeadership, ShardPlacement,
     SharedTopology, Topology,
 };
-use clew_metastore_client::MetastoreClient;
+use clew_cluster_client::{MetastoreClient, ShardClient};
 use clew_proto::metastore::v1::ReplicaReport;
 use clew_raft::{
     GroupId, GroupMembers, GroupOptions, GroupSpec, NodeAddr, RaftHost, ReplicaExit, ShardGroup,
 };
 use clew_ring::ShardId;
 use clew_runtime::{Backoff, Deps, StopToken, TaskSpawner};
-use clew_shard_client::ShardClient;
 use clew_storage::Bucket;
 use parking_lot::RwLock;
 use tokio::sync::{Notify, oneshot, watch};

@@ -11,10 +11,10 @@ use std::time::Duration;
 
 use clew_block::SpanTable;
 use clew_catalog::Generation;
+use clew_cluster_client::ProbeDepth;
 use clew_model::{TenantId, TraceId, UnixNanos, inject_bug};
 use clew_ring::{Ring, ShardId, TenantRing};
 use clew_runtime::Clock;
-use clew_shard_client::ProbeDepth;
 use parking_lot::Mutex;
 
 use crate::late::current_starts;

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clew_catalog::{CatalogView, Generation};
+use clew_cluster_client::{ProbeDepth, TraceProbe};
 use clew_model::{TenantId, TimeInterval, TraceId};
-use clew_shard_client::{ProbeDepth, TraceProbe};
 
 use crate::IngesterError;
 use crate::head::{HeadSegment, TenantTable};

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use clew_catalog::ObjectKey;
+use clew_cluster_client::PROBE_TRACES_MAX;
 use clew_model::{TenantId, TimeInterval, TraceId, UnixNanos, inject_bug};
 use clew_proto::shard::v1::{ProbeRequest, probe_request};
-use clew_shard_client::PROBE_TRACES_MAX;
 
 use crate::IngesterError;
 use crate::head::HeadSegment;

@@ -1,7 +1,7 @@
 //! Registers this node and its disk with the catalog.
 
 use clew_catalog::{DiskId, IssueReplicaId, RegisterNode, ReplicaId};
-use clew_metastore_client::MetastoreClient;
+use clew_cluster_client::MetastoreClient;
 
 use crate::IngesterError;
 

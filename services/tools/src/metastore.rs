@@ -7,7 +7,7 @@ use axum::http::{Request, Response};
 use clap::Args;
 use clew_catalog::{CatalogRequest, NodeId, NodeState, SetNodeState};
 use clew_client::port::RequiredPort;
-use clew_metastore_client::{MetastoreClient, is_transient};
+use clew_cluster_client::{MetastoreClient, is_transient};
 use clew_model::ErrorKind;
 use clew_net::rpc::{Channel, Dialer};
 use clew_net::tls::{MutualTlsConfig, TlsMetrics};

@@ -2,8 +2,8 @@
 //! ingester starts, because it deletes the logs that the catalog does not place on this node.
 
 use clew_catalog::{CatalogState, is_restored_since};
+use clew_cluster_client::MetastoreClient;
 use clew_metastore::{Metastore, MetastoreError};
-use clew_metastore_client::MetastoreClient;
 use clew_model::ErrorKind;
 use clew_raft::{GroupId, LogStore};
 use clew_runtime::ServiceError;

@@ -1,9 +1,9 @@
 //! Why the roles of a process could not start, or had to stop.
 
 use clew_catalog::ClusterId;
+use clew_cluster_client::is_transient;
 use clew_config::ConfigError;
 use clew_ingester::IngesterError;
-use clew_metastore_client::is_transient;
 use clew_model::ErrorKind;
 use clew_runtime::ServiceError;
 

@@ -4,9 +4,9 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clew_catalog::{FeatureRange, RegisterNode};
+use clew_cluster_client::MetastoreClient;
 use clew_distributor::DistributorHandle;
 use clew_ingester::IngesterHandle;
-use clew_metastore_client::MetastoreClient;
 use clew_model::ErrorKind;
 use clew_net::rpc::Channel;
 use clew_proto::metastore::v1 as proto;

@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use axum::Router;
 use clew_catalog::{FeatureLevel, FeatureRange, RegisterNode, RoleSet, SharedTopology};
+use clew_cluster_client::MetastoreClient;
 use clew_config::ConfigError;
 use clew_distributor::Distributor;
 use clew_ingester::Ingester;
-use clew_metastore_client::MetastoreClient;
 use clew_model::ErrorKind;
 use clew_model::logs::TraceLogCap;
 use clew_net::rpc::Channel;

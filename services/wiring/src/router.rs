@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use clew_catalog::{FeatureLevel, NodeInfo, NodeState, RoleSet, SharedTopology, TenantLimits};
+use clew_cluster_client::ShardClient;
 use clew_model::TenantId;
 use clew_net::rpc::ChannelPool;
 use clew_proto::shard::v1::shard_service_server::ShardService;
 use clew_querier::{LeaderConnection, PeerQuerier};
 use clew_ring::{ShardId, ShardMap};
 use clew_runtime::Clock;
-use clew_shard_client::ShardClient;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::sync::watch;

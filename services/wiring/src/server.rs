@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use axum::Router;
 use clew_catalog::{ClusterId, SharedTopology};
+use clew_cluster_client::is_transient;
 use clew_metastore::Metastore;
-use clew_metastore_client::is_transient;
 use clew_net::rpc::ChannelPool;
 use clew_querier::Querier;
 use clew_raft::{AddressResolver, LogStore, RaftHost, Transport};

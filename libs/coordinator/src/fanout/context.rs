@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use clew_metastore_client::MetastoreClient;
+use clew_cluster_client::MetastoreClient;
 use clew_proto::query::v1::Inspected;
 use clew_query::{DiskCache, QueryError};
 use clew_rollup::RollupOptions;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clew_catalog::{ObjectKey, QuarantineBlock};
-use clew_metastore_client::MetastoreClient;
+use clew_cluster_client::MetastoreClient;
 use clew_model::TenantId;
 use clew_runtime::{Clock, Deps, ServiceError, StopToken};
 use parking_lot::Mutex;

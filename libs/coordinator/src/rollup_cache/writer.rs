@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clew_catalog::CatalogView;
-use clew_metastore_client::{MetastoreClient, ViewScope};
+use clew_cluster_client::{MetastoreClient, ViewScope};
 use clew_proto::query::v1::HeadSumsRequest;
 use clew_runtime::{Rng, ServiceError};
 use tokio::sync::Mutex;

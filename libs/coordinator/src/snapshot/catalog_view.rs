@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clew_catalog::CatalogView;
-use clew_metastore_client::{MetastoreClient, ViewScope, is_transient};
+use clew_cluster_client::{MetastoreClient, ViewScope, is_transient};
 use clew_model::{ErrorKind, TenantId};
 use clew_proto::metastore::v1::ViewResponse;
 use clew_runtime::{Clock, ServiceError};

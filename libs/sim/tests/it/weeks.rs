@@ -11,8 +11,8 @@ use std::time::{Duration, Instant};
 
 use axum::body::Body;
 use clew_catalog::*;
+use clew_cluster_client::MetastoreClient;
 use clew_compactor::{CompactorConfig, SkipIndexer};
-use clew_metastore_client::MetastoreClient;
 use clew_model::{TenantId, TraceId, UnixNanos};
 use clew_net::rpc::{Channel, MESSAGE_BYTES_MAX};
 use clew_proto::metastore::v1::metastore_service_server::MetastoreServiceServer;

@@ -5,7 +5,7 @@
 use axum::http::HeaderMap;
 use clew_access::{AccessDenial, AccessRequirement, READ, WRITE};
 use clew_catalog::{FeatureLevel, SetTenantAlias, SharedTopology};
-use clew_metastore_client::MetastoreClient;
+use clew_cluster_client::MetastoreClient;
 use clew_model::{TENANT_HEADER, TenantId};
 use tokio::sync::watch;
 

@@ -10,7 +10,7 @@ use clew_runtime::{Clock, ServiceError};
 use futures::future::{BoxFuture, join_all};
 use tokio::sync::watch;
 
-use crate::{ShardClient, unavailable};
+use super::{ShardClient, unavailable};
 
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 

@@ -7,7 +7,7 @@ use clew_model::ErrorKind;
 use clew_proto::metastore::v1::{ViewPaging, ViewRequest, ViewResponse};
 use clew_runtime::ServiceError;
 
-use crate::{MetastoreClient, decode_error};
+use super::{MetastoreClient, decode_error};
 
 /// How often a view is loaded if the catalog changes faster than that.
 const LOADS_MAX: usize = 3;
