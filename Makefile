@@ -58,8 +58,8 @@ build: system ### Build clew and clew-loadtest, and link them into bin/
 release: system ### Build the optimised binary (slower build, faster program)
 	cargo build --locked --release -p clew --bin clew
 
-# The crate with the sources of RocksDB has a lock file of its own: libs/rocksdb-sys replaces it in Cargo.lock.
-ROCKSDB_SOURCES := libs/rocksdb-sys/sources/Cargo.toml
+# The crate with the sources of RocksDB has a lock file of its own: libs/store/rocksdb-sys replaces it in Cargo.lock.
+ROCKSDB_SOURCES := libs/store/rocksdb-sys/sources/Cargo.toml
 
 .PHONY: fetch
 fetch: ### Download all sources, so that `cargo build --offline` works

@@ -650,7 +650,7 @@ paths:
         "503": {$ref: "#/components/responses/Unavailable"}
         default: {$ref: "#/components/responses/Error"}
 
-  # Begin of the paths that `make generate` writes from libs/api.
+  # Begin of the paths that `make generate` writes from libs/base/api.
   /api/changes:
     get:
       operationId: "listChanges"
@@ -2621,7 +2621,7 @@ components:
 
     TenantList: {type: array, items: {$ref: "#/components/schemas/TenantStatus"}}
 
-    # Begin of the schemas that `make generate` writes from libs/api.
+    # Begin of the schemas that `make generate` writes from libs/base/api.
     AddedOrRemovedSpan:
       type: "object"
       properties:

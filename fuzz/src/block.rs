@@ -87,9 +87,9 @@ pub(crate) fn check(data: &[u8]) {
 }
 
 pub(crate) fn seeds() -> Vec<Vec<u8>> {
-    let first_format = include_bytes!("../../libs/block/tests/golden/v2.block");
+    let first_format = include_bytes!("../../libs/store/block/tests/golden/v2.block");
     let legacy_rollup = build_block(6, RollupOptions::legacy(false));
-    let text_index = include_bytes!("../../libs/block/tests/golden/v2-text-index.block");
+    let text_index = include_bytes!("../../libs/store/block/tests/golden/v2-text-index.block");
     vec![SMALL.to_vec(), legacy_rollup.to_vec(), first_format.to_vec(), text_index.to_vec()]
 }
 
@@ -121,7 +121,7 @@ pub(crate) fn rollup_sections(options: RollupOptions) -> Vec<Vec<u8>> {
         let section = extract_sections(&bytes, &[kind]).into();
         Block::open(&bytes).unwrap().verify_section(kind, &section).unwrap().to_vec()
     };
-    let with_trees = include_bytes!("../../libs/block/tests/golden/v2-span-sizes.block");
+    let with_trees = include_bytes!("../../libs/store/block/tests/golden/v2-span-sizes.block");
     vec![
         content(build_block(6, options), rollup),
         content(Bytes::from_static(with_trees), SectionKind::SpanTrees),

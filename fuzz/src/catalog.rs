@@ -9,14 +9,14 @@ use clew_catalog::{
 use clew_model::UnixNanos;
 
 static SNAPSHOT: LazyLock<Vec<u8>> = LazyLock::new(|| {
-    from_hex(include_str!("../../libs/catalog/tests/golden/snapshot-level-4.hex"))
+    from_hex(include_str!("../../libs/store/catalog/tests/golden/snapshot-level-4.hex"))
 });
 
 const COMMANDS: [&str; 4] = [
-    include_str!("../../libs/catalog/tests/golden/commands-v1.hex"),
-    include_str!("../../libs/catalog/tests/golden/commands-level-2.hex"),
-    include_str!("../../libs/catalog/tests/golden/commands-level-3.hex"),
-    include_str!("../../libs/catalog/tests/golden/commands-level-4.hex"),
+    include_str!("../../libs/store/catalog/tests/golden/commands-v1.hex"),
+    include_str!("../../libs/store/catalog/tests/golden/commands-level-2.hex"),
+    include_str!("../../libs/store/catalog/tests/golden/commands-level-3.hex"),
+    include_str!("../../libs/store/catalog/tests/golden/commands-level-4.hex"),
 ];
 
 pub(crate) fn check(data: &[u8]) {

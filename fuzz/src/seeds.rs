@@ -85,6 +85,6 @@ pub(crate) fn log_entries() -> Vec<Vec<u8>> {
 }
 
 pub(crate) fn traceql() -> Vec<Vec<u8>> {
-    let accepted = include_str!("../../libs/traceql/tests/language/accepted.traceql");
+    let accepted = include_str!("../../libs/base/traceql/tests/language/accepted.traceql");
     from_texts(&Vec::from_iter(accepted.lines().filter(|line| !line.starts_with('#'))))
 }

@@ -17,7 +17,7 @@ class ExceptionTemplate:
 
 @dataclasses.dataclass(frozen=True)
 class Fault:
-    """libs/workload/src/scenario/demo/incident/fault.rs explains the effects and the fields."""
+    """libs/testing/workload/src/scenario/demo/incident/fault.rs explains the effects and the fields."""
 
     effect: str
     node: str

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use clew_bucket::Bucket;
 use clew_catalog::{JobSpec, RequestId, SharedTopology};
 use clew_cluster_client::ShardClient;
 use clew_model::ErrorKind;
@@ -9,7 +10,6 @@ use clew_net::rpc::{Channel, ChannelPool};
 use clew_proto::metastore::v1::LeaseRequest;
 use clew_ring::NodeId;
 use clew_runtime::{Deps, ServiceError, StopToken};
-use clew_storage::Bucket;
 use futures::future::BoxFuture;
 use futures::future::join_all;
 use tokio::sync::watch;

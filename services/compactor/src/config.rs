@@ -1,10 +1,10 @@
 //! Settings of the compactor.
 
+use clew_engine::SearchPlan;
 use clew_model::TenantId;
 use clew_model::logs::TraceLogCap;
 use clew_model::time::HOUR_SECONDS;
 use clew_proto::metastore::v1::{CompactionOptions, SamplingAges};
-use clew_query::SearchPlan;
 use clew_rollup::RollupOptions;
 use clew_runtime::units::{ByteSize, HumanDuration};
 use clew_sampling::SamplingRuleSet;

@@ -1,12 +1,12 @@
 //! The settings, services and caches that the steps of a job share.
 
 use clew_block::CompactionMeta;
+use clew_bucket::Bucket;
 use clew_catalog::{FeatureLevel, Generation};
 use clew_cluster_client::ShardClient;
 use clew_model::semconv::CountingRules;
 use clew_rollup::{Rollup, RollupOptions, RollupSelection};
 use clew_runtime::Deps;
-use clew_storage::Bucket;
 
 use crate::metrics::CompactorMetrics;
 use crate::orphan_logs::OrphanLogs;

@@ -7,8 +7,8 @@
 
 use clew_block::BlockWriter;
 use clew_catalog::{JobSpec, ObjectMeta};
+use clew_engine::{DELETED_NAME, DeletedNames};
 use clew_model::TenantId;
-use clew_query::{DELETED_NAME, DeletedNames};
 use clew_rollup::{FamilySet, OVERFLOW_NAME, Rollup, RollupSelection, RollupSeries, UsageItem};
 
 use crate::CompactorError;

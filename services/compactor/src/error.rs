@@ -22,7 +22,7 @@ pub enum CompactorError {
     Shard { shard: ShardId, error: ServiceError },
     /// The bucket failed.
     #[error("the bucket: {0}")]
-    Bucket(#[from] clew_storage::BucketError),
+    Bucket(#[from] clew_bucket::BucketError),
     /// An input cannot be read.
     #[error("{object}: {reason}")]
     Input { object: ObjectKey, reason: String },

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clew_block::{CompactionMeta, ShardLogRange};
+use clew_bucket::{Bucket, BucketError};
 use clew_catalog::{
     AbandonJob, CommitJob, DeletionCounts, DeletionId, FAILURE_COUNT_MAX, FAILURE_WEIGHT_ERROR,
     Incarnation, InputFailure, JobOutcome, JobSpec, ObjectKey, ObjectMeta, ROLLUP_LEVEL, RenewJob,
@@ -13,7 +14,6 @@ use clew_catalog::{
 };
 use clew_model::{ErrorKind, TenantId, UnixNanos};
 use clew_runtime::{Backoff, StopToken};
-use clew_storage::{Bucket, BucketError};
 
 use crate::compactor::CompactionWorker;
 use crate::context::MergeContext;

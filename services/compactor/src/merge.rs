@@ -10,11 +10,11 @@ use clew_block::{
     BlockError, BlockMerger, BlockMeta, BlockOptions, BlockOrigin, BlockWriter, CompactionMeta,
     MergeStep, MergedTrace, PageRequest, TraceFlags,
 };
+use clew_bucket::Bucket;
 use clew_catalog::{DeletionCounts, DeletionId, JobSpec, ObjectKey, TenantJobSpec};
+use clew_engine::DeletedNames;
 use clew_model::{ErrorKind, TraceId};
-use clew_query::DeletedNames;
 use clew_rollup::Rollup;
-use clew_storage::Bucket;
 use futures::future::try_join_all;
 
 use crate::CompactorError;

@@ -6,12 +6,12 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use clew_block::{Block, BlockError, BlockIdentity, RemovedTraces, SectionKind, TraceTable};
+use clew_bucket::{Bucket, BucketError};
 use clew_catalog::{ObjectKey, ObjectMeta, TenantBlock};
 use clew_model::semconv::CountingRules;
 use clew_model::{TenantId, TimeInterval};
 use clew_rollup::{DIRECTORY_READ_BYTES, Rollup, RollupDirectory, RollupOptions, RollupSelection};
 use clew_runtime::TaskSpawner;
-use clew_storage::{Bucket, BucketError};
 use futures::future::try_join_all;
 
 use crate::CompactorError;

@@ -8,8 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use clew_block::BlockError;
 use clew_catalog::{JobSpec, Topology};
+use clew_engine::count_trace;
 use clew_model::{TenantId, Trace, TraceId};
-use clew_query::count_trace;
 use clew_ring::ShardId;
 use clew_rollup::{Rollup, RollupBuilder, RollupOptions};
 

@@ -1,8 +1,8 @@
 //! Adds up rollups and traces in bounded memory.
 
 use clew_block::BlockError;
+use clew_engine::count_trace_with_logs;
 use clew_model::Trace;
-use clew_query::count_trace_with_logs;
 use clew_rollup::{Rollup, RollupBuilder, RollupOptions, RollupSelection};
 
 /// A builder with more cells than this is emptied, because it does not limit cardinality.

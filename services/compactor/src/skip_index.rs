@@ -12,6 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use clew_bucket::Bucket;
 use clew_catalog::{
     CatalogView, ConfirmErased, CopyHolder, NodeId, NodeState, PendingErasures, RoleSet, ShardId,
     SkipIndexKey, SkipIndexKind, Topology,
@@ -20,7 +21,6 @@ use clew_cluster_client::{MetastoreClient, ViewScope};
 use clew_model::TenantId;
 use clew_model::hash::hash;
 use clew_runtime::{Deps, StopToken};
-use clew_storage::Bucket;
 
 use self::plan::{IndexPlanner, LiveBlock, StoredIndex};
 use self::store::IndexStore;

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use clew_bucket::Bucket;
 use clew_catalog::{ObjectKey, TenantBlock};
 use clew_model::{TenantId, TraceId};
-use clew_storage::Bucket;
 use parking_lot::Mutex;
 
 use crate::CompactorError;

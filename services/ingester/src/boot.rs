@@ -3,20 +3,20 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use clew_bucket::Bucket;
 use clew_catalog::{
     DiskId, FeatureRange, RegisterNode, ReplicaId, RoleSet, SharedTopology, Topology,
 };
 use clew_cluster_client::{MetastoreClient, ShardClient};
+use clew_engine::{QueryEngine, QueryLimits};
 use clew_model::id::{from_hex, to_hex};
 use clew_net::rpc::{Channel, ChannelPool};
 use clew_proto::metastore::v1::ReplicaReport;
 use clew_proto::shard::v1::shard_service_server::{ShardService, ShardServiceServer};
-use clew_query::{QueryEngine, QueryLimits};
 use clew_raft::{GroupId, RaftHost};
 use clew_ring::NodeId;
 use clew_runtime::disk::write_synced;
 use clew_runtime::{Deps, StopToken};
-use clew_storage::Bucket;
 use futures::future::BoxFuture;
 use futures::future::join_all;
 use tokio::sync::watch;

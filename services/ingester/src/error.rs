@@ -28,14 +28,14 @@ pub enum IngesterError {
     #[error("the log of the shard: {0}")]
     Raft(#[from] clew_raft::RaftGroupError),
     #[error("the bucket: {0}")]
-    Storage(#[from] clew_storage::BucketError),
+    Storage(#[from] clew_bucket::BucketError),
     /// The bucket does not take the object of a flush, which is still being retried.
     #[error("{0}, so recent spans cannot be flushed")]
     Upload(String),
     #[error("a block: {0}")]
     Block(#[from] clew_block::BlockError),
     #[error(transparent)]
-    Query(#[from] clew_query::QueryError),
+    Query(#[from] clew_engine::QueryError),
     #[error("the metastore: {0}")]
     Metastore(#[from] ServiceError),
     #[error("the catalog refused: {0}")]

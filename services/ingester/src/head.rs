@@ -20,10 +20,10 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
+use clew_engine::TableRows;
 use clew_model::logs::TraceLogCap;
 use clew_model::{TenantId, UnixNanos, inject_bug};
 use clew_proto::shard::v1::{ArrivalsResponse, CutLease};
-use clew_query::TableRows;
 use clew_raft::{CommittedEntry, LogId};
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::watch;

@@ -14,6 +14,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use clew_bucket::Bucket;
 use clew_catalog::{
     ClaimLog, ClaimLogOutcome, Incarnation, ReplicaId, ShardLeadership, ShardPlacement,
     SharedTopology, Topology,
@@ -25,7 +26,6 @@ use clew_raft::{
 };
 use clew_ring::ShardId;
 use clew_runtime::{Backoff, Deps, StopToken, TaskSpawner};
-use clew_storage::Bucket;
 use parking_lot::RwLock;
 use tokio::sync::{Notify, oneshot, watch};
 

@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use clew_catalog::Incarnation;
+use clew_engine::{SpanSource, TableRows};
 use clew_model::{TenantId, inject_bug};
 use clew_proto::query::v1::Cut;
 use clew_proto::query::v1::leaf_request::LeafOperation;
 use clew_proto::shard::v1::{Behind, CutLease, TooOld};
-use clew_query::{SpanSource, TableRows};
 use clew_rollup::{FamilySet, SeriesFamily};
 
 use crate::IngesterError;

@@ -7,9 +7,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use clew_block::SpanBatch;
+use clew_engine::{decode_ids, encode_ids};
 use clew_model::{TraceId, inject_bug};
 use clew_proto::shard::v1::{FlushedTraces, LogEntry};
-use clew_query::{decode_ids, encode_ids};
 use prost::Message as _;
 
 use crate::IngesterError;

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use clew_engine::{LeafOutcome, QueryEngine, encode_ids};
 use clew_model::TenantId;
 use clew_proto::query::v1::leaf_request::{self, LeafOperation};
 use clew_proto::query::v1::leaf_response::{LeafResult, Moved};
@@ -14,7 +15,6 @@ use clew_proto::shard::v1::{
     CutRequest, CutResponse, FlushRequest, FlushResponse, ProbeRequest, ProbeResponse, ShardBatch,
     append_outcome, cut_response, flush_response,
 };
-use clew_query::{LeafOutcome, QueryEngine, encode_ids};
 use clew_ring::ShardId;
 use clew_runtime::{Clock, Deps, MemoryBudget, ServiceError};
 use futures::future::join_all;

@@ -10,13 +10,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use clew_bucket::Bucket;
 use clew_catalog::{Incarnation, LogPosition, SharedTopology};
 use clew_cluster_client::{MetastoreClient, ShardClient};
 use clew_proto::shard::v1::Batch;
 use clew_raft::{LogId, ReplicaId, ShardGroup};
 use clew_ring::ShardId;
 use clew_runtime::{CpuPhase, Deps, RateLimitedLog, StopToken, TaskSpawner};
-use clew_storage::Bucket;
 use parking_lot::Mutex;
 use prometheus::IntGauge;
 use tokio::sync::{Notify, watch};

@@ -10,10 +10,10 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use bytes::Bytes;
+use clew_bucket::Bucket;
 use clew_catalog::{BackupKey, CatalogBackup, CatalogState, ConfirmBackupsPruned};
 use clew_proto::metastore::v1::BackupResponse;
 use clew_runtime::Backoff;
-use clew_storage::Bucket;
 use futures::TryStreamExt;
 
 use crate::MetastoreError;
@@ -31,7 +31,7 @@ const BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_sec
 pub(crate) async fn list(bucket: &Bucket) -> Result<Vec<(BackupKey, u64)>, MetastoreError> {
     let listed = bucket.list(BackupKey::PREFIX).try_collect::<Vec<_>>().await?;
     let backup =
-        |object: clew_storage::ListedObject| Some((BackupKey::parse(&object.key)?, object.size));
+        |object: clew_bucket::ListedObject| Some((BackupKey::parse(&object.key)?, object.size));
     let mut backups: Vec<_> = listed.into_iter().filter_map(backup).collect();
     backups.sort_unstable();
     Ok(backups)

@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use clew_block::{BlockError, BlockFooter, CompactionMeta};
+use clew_bucket::{Bucket, ListedObject};
 use clew_catalog::{
     DiscoveredObject, Incarnation, LEVEL_MAX, LogPosition, LogRange, ObjectKey, ObjectMeta,
     ROLLUP_LEVEL, TenantBlock,
 };
 use clew_model::UnixNanos;
-use clew_storage::{Bucket, ListedObject};
 
 /// An object up to this size is read whole: its footers are not far apart.
 const WHOLE_BYTES: u64 = 4 << 20;

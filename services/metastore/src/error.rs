@@ -57,7 +57,7 @@ pub enum MetastoreError {
     NotLeader,
     /// The bucket failed.
     #[error("the bucket: {0}")]
-    Bucket(#[from] clew_storage::BucketError),
+    Bucket(#[from] clew_bucket::BucketError),
     /// Stored catalog data cannot be read.
     #[error("{what}: {error}")]
     Unreadable {

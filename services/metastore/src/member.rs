@@ -4,11 +4,11 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use clew_bucket::Bucket;
 use clew_catalog::FeatureRange;
 use clew_net::rpc::ChannelPool;
 use clew_raft::{GroupId, GroupOptions, GroupSpec, NodeAddr, RaftGroup, RaftHost, ReplicaId};
 use clew_runtime::{Deps, StopToken};
-use clew_storage::Bucket;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use prometheus::{HistogramVec, IntCounterVec, IntGauge};

@@ -8,6 +8,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
+use clew_bucket::{Bucket, BucketError, ListedObject};
 use clew_catalog::{
     BackupKey, BucketListing, BucketMarker, CatalogBackup, CatalogState, ClusterId, EvidenceKey,
     EvidenceObject, ObjectKey, RebuildOptions, RestoredCatalog, restore,
@@ -17,7 +18,6 @@ use clew_proto::metastore::v1::{RestoreRequest, RestoreResponse};
 use clew_raft::{GroupId, LogStore, NodeAddr, ReplicaId};
 use clew_runtime::Deps;
 use clew_runtime::disk::write_synced;
-use clew_storage::{Bucket, BucketError, ListedObject};
 use futures::{StreamExt, TryStreamExt, stream};
 
 use crate::{MetastoreError, backup, blocks};

@@ -4,15 +4,15 @@ use std::sync::Arc;
 
 use axum::Router;
 use clew_analysis::usage::UsageSampleCache;
+use clew_bucket::Bucket;
 use clew_coordinator::{CacheKind, DamageReporter, LeafService, QueryCoordinator, ReadRouter};
+use clew_engine::{DiskCache, DiskCacheOptions};
 use clew_net::rpc::Channel;
 use clew_proto::query::v1::block_service_server::BlockServiceServer;
 use clew_proto::tempopb::streaming_querier_server::StreamingQuerierServer;
-use clew_query::{DiskCache, DiskCacheOptions};
 use clew_ruler::Ruler;
 use clew_ruler::http_client::HttpClient;
 use clew_runtime::{Deps, ServiceError, StopToken};
-use clew_storage::Bucket;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use tower_http::compression::CompressionLayer;

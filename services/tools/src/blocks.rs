@@ -11,11 +11,11 @@ pub(crate) mod sampling;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use clew_bucket::Bucket;
 use clew_catalog::{CatalogView, ObjectKey, ObjectMeta, TenantBlock};
 use clew_model::{ErrorKind, TenantId};
 use clew_net::tls::MutualTlsConfig;
 use clew_runtime::Deps;
-use clew_storage::Bucket;
 use clew_wiring::Config;
 
 pub use self::analyse::analyse;
@@ -152,7 +152,7 @@ fn connect_from_settings(
 pub(crate) fn bucket(config: &Config) -> Result<Bucket, String> {
     let deps = Deps::system(COMPUTE_THREADS);
     Bucket::open_existing(&config.bucket(), &deps).map_err(|error| match error {
-        clew_storage::BucketError::Config(_) if config.bucket.url.is_empty() => {
+        clew_bucket::BucketError::Config(_) if config.bucket.url.is_empty() => {
             format!("no bucket at {}: use --config or --data-dir", config.redacted_bucket_url())
         }
         other => other.to_string(),

@@ -4,6 +4,7 @@ use std::fmt::Write as _;
 use std::path::Path;
 
 use bytes::Bytes;
+use clew_bucket::Bucket;
 use clew_catalog::{
     AcceptGap, BACKUP_HEAD_BYTES, BackupKey, BackupSummary, CatalogView, ForgetGaps, GapOutcome,
     ResumeRetention, ShardId,
@@ -17,7 +18,6 @@ use clew_proto::metastore::v1::restore_request::Source;
 use clew_proto::metastore::v1::{BackupRequest, Rebuild, ReplicaReport, RestoreRequest};
 use clew_runtime::ServiceError;
 use clew_status::{fetch_status, fetch_topology};
-use clew_storage::Bucket;
 use futures::TryStreamExt;
 use serde_json::{Value, json};
 

@@ -12,13 +12,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 use std::sync::Arc;
 
+use clew_bucket::Bucket;
 use clew_catalog::{BackupKey, BucketMarker, EvidenceKey, ObjectKey, ObjectMeta, QuarantineBlock};
 use clew_model::ErrorKind;
 use clew_net::rpc::MESSAGE_BYTES_MAX;
 use clew_proto::metastore::v1::CheckRequest;
 use clew_proto::metastore::v1::compaction_service_client::CompactionServiceClient;
 use clew_runtime::ServiceError;
-use clew_storage::Bucket;
 use futures::TryStreamExt;
 
 use self::findings::{BrokenObject, FsckReport, ObjectDamage, QuarantineFinding};
@@ -94,7 +94,7 @@ async fn adopt(
     let mark = BucketMarker { cluster }.encode().into();
     match bucket.put_new(BucketMarker::KEY, mark).await {
         Ok(_) => {}
-        Err(clew_storage::BucketError::Conflict { key }) => {
+        Err(clew_bucket::BucketError::Conflict { key }) => {
             return Err(format!(
                 "the bucket belongs to another cluster; if that cluster is gone, delete {key} from \
                  the bucket first"

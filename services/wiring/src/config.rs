@@ -86,7 +86,7 @@ pub struct Config {
     pub access: AccessConfig,
     pub jaeger: crate::protocol_config::JaegerConfig,
     pub zipkin: crate::protocol_config::ZipkinConfig,
-    pub bucket: clew_storage::BucketConfig,
+    pub bucket: clew_bucket::BucketConfig,
     pub telemetry: crate::telemetry::TelemetryConfig,
     pub span_metrics: crate::span_metrics::SpanMetricsConfig,
     pub distributor: clew_distributor::DistributorConfig,
@@ -221,7 +221,7 @@ impl Default for Config {
             access: AccessConfig::default(),
             jaeger: crate::JaegerConfig::default(),
             zipkin: crate::ZipkinConfig::default(),
-            bucket: clew_storage::BucketConfig::from_url(""),
+            bucket: clew_bucket::BucketConfig::from_url(""),
             telemetry: crate::telemetry::TelemetryConfig::default(),
             span_metrics: crate::SpanMetricsConfig::default(),
             distributor: clew_distributor::DistributorConfig::default(),
@@ -306,7 +306,7 @@ impl Config {
     }
 
     /// The bucket. By default, it is a directory in `data_dir`.
-    pub fn bucket(&self) -> clew_storage::BucketConfig {
+    pub fn bucket(&self) -> clew_bucket::BucketConfig {
         let mut bucket = self.bucket.clone();
         if bucket.url.is_empty() {
             bucket.url = format!("{}/bucket", self.data_dir);
@@ -338,7 +338,7 @@ impl Config {
 
     /// The settings that say where the bucket is. One in `data_dir` moves with that directory.
     pub(crate) fn bucket_location(&self) -> String {
-        let clew_storage::BucketConfig { url, endpoint, account_name, .. } = &self.bucket;
+        let clew_bucket::BucketConfig { url, endpoint, account_name, .. } = &self.bucket;
         let url = if url.is_empty() { "the bucket in data_dir" } else { url };
         let parts = [url, endpoint.as_str(), account_name.as_str()];
         let parts = parts.into_iter().filter(|part| !part.is_empty());

@@ -16,7 +16,7 @@ pub enum StartupError {
     #[error(transparent)]
     Config(#[from] ConfigError),
     #[error("config key bucket: {0}")]
-    Bucket(#[from] clew_storage::BucketError),
+    Bucket(#[from] clew_bucket::BucketError),
     #[error(transparent)]
     Metastore(#[from] clew_metastore::MetastoreError),
     #[error(transparent)]
@@ -60,7 +60,7 @@ impl StartupError {
         matches!(
             self,
             StartupError::Config(_)
-                | StartupError::Bucket(clew_storage::BucketError::Config(_))
+                | StartupError::Bucket(clew_bucket::BucketError::Config(_))
                 | StartupError::Distributor(_)
                 | StartupError::Querier(_)
         )

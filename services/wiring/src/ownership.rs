@@ -23,12 +23,12 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
+use clew_bucket::{Bucket, BucketError, OwnershipCheck, RetryPolicy, WriteFailure};
 use clew_catalog::{BucketMarker, CatalogView, ClusterId, ObjectKey, SharedTopology};
 use clew_net::rpc::{Channel, MESSAGE_BYTES_MAX};
 use clew_proto::metastore::v1::ViewRequest;
 use clew_proto::metastore::v1::metastore_service_client::MetastoreServiceClient;
 use clew_runtime::{Clock, Deps, ServiceError, StopToken, TaskSpawner};
-use clew_storage::{Bucket, BucketError, OwnershipCheck, RetryPolicy, WriteFailure};
 use futures::TryStreamExt;
 use futures::future::join_all;
 use parking_lot::Mutex;

@@ -7,6 +7,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use axum::Router;
+use clew_bucket::Bucket;
 use clew_catalog::{ClusterId, SharedTopology};
 use clew_cluster_client::is_transient;
 use clew_metastore::Metastore;
@@ -14,7 +15,6 @@ use clew_net::rpc::ChannelPool;
 use clew_querier::Querier;
 use clew_raft::{AddressResolver, LogStore, RaftHost, Transport};
 use clew_runtime::{Deps, StopToken};
-use clew_storage::Bucket;
 use tokio::sync::watch;
 
 use crate::config::{Config, Role};

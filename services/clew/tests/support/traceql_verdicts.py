@@ -3,7 +3,7 @@
 import itertools
 import pathlib
 
-TABLES = pathlib.Path(__file__).parents[4] / "libs" / "traceql" / "tests" / "language"
+TABLES = pathlib.Path(__file__).parents[4] / "libs/base/traceql" / "tests" / "language"
 # Fields with the type that is known of their values beforehand; None for attributes.
 FIELDS = {
     "name": "string", "span:name": "string", "statusMessage": "string", "rootName": "string",

@@ -16,8 +16,8 @@
 //! families are [counted beforehand](super::split_traces), and go to the last block as well.
 
 use clew_block::{BlockError, MergedTrace};
+use clew_engine::{count_trace, count_trace_with_logs};
 use clew_model::{TimeInterval, Trace, TraceId};
-use clew_query::{count_trace, count_trace_with_logs};
 use clew_rollup::{FamilySet, Rollup, RollupBuilder, RollupOptions, RollupSelection, SeriesFamily};
 
 use super::split_traces::SplitTraceCounts;

@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
+use clew_engine::{SearchPlan, search_traces};
 use clew_model::Trace;
-use clew_query::{SearchPlan, search_traces};
 use clew_sampling::{TenantSamplingRules, TraceHash, WholeTraceFacts, evaluate};
 
 /// The result of matching a trace against the rules.

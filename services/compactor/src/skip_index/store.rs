@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use clew_block::{BlockError, SkipIndexLayout, SkipIndexPage, TagSummary};
+use clew_bucket::{Bucket, BucketError};
 use clew_catalog::{
     ListedSkipIndex, ShardId, SkipIndexKey, SkipIndexKind, SkipIndexListing, SkipIndexPart,
 };
 use clew_runtime::Deps;
-use clew_storage::{Bucket, BucketError};
 use futures::TryStreamExt;
 use prometheus::IntCounterVec;
 

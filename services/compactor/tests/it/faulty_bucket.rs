@@ -11,6 +11,8 @@ use clew_block::{
     Block, BlockMeta, BlockOptions, BlockOrigin, CompactionMeta, SpanTable, TablePrefix, pack,
     write_block,
 };
+use clew_bucket::faults::{FaultPlan, StorageFault};
+use clew_bucket::{Bucket, BucketOperation, OwnershipCheck, RetryPolicy};
 use clew_catalog::*;
 use clew_compactor::{CompactorConfig, CompactorDeps};
 use clew_model::otlp::view::kind;
@@ -26,8 +28,6 @@ use clew_proto::metastore::v1::metastore_service_server::{
 };
 use clew_runtime::units::HumanDuration;
 use clew_runtime::{Clock, Deps, Rng, StopToken};
-use clew_storage::faults::{FaultPlan, StorageFault};
-use clew_storage::{Bucket, BucketOperation, OwnershipCheck, RetryPolicy};
 use futures::TryStreamExt;
 use parking_lot::Mutex;
 use tokio::sync::watch;
@@ -507,8 +507,8 @@ struct ForeignBucket;
 
 #[tonic::async_trait]
 impl OwnershipCheck for ForeignBucket {
-    async fn check(&self) -> Result<(), clew_storage::BucketError> {
-        Err(clew_storage::BucketError::Refused { reason: "another bucket".to_owned() })
+    async fn check(&self) -> Result<(), clew_bucket::BucketError> {
+        Err(clew_bucket::BucketError::Refused { reason: "another bucket".to_owned() })
     }
 }
 

@@ -6,8 +6,8 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use clew_block::{SpanBatch, SpanTable};
+use clew_engine::{SettledRollup, TableRows, TableSource};
 use clew_model::{TenantId, TraceId};
-use clew_query::{SettledRollup, TableRows, TableSource};
 use clew_raft::LogId;
 use clew_runtime::{CpuTime, TaskSpawner};
 use parking_lot::{Mutex, RwLock};

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use clew_storage::{BucketError, bucket_failure_cause};
+use clew_bucket::{BucketError, bucket_failure_cause};
 use tokio::sync::watch;
 
 use super::Shard;

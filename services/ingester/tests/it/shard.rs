@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use clew_block::Block;
+use clew_bucket::{Bucket, BucketConfig};
 use clew_catalog::{
     CatalogRequest as _, CatalogState, ClusterId, CommandOutcome, CreateCluster, Incarnation,
     NodeId, ObjectMeta, RoleSet, ShardId, SharedTopology, plan_placements,
@@ -32,7 +33,6 @@ use clew_proto::shard::v1::{
 use clew_raft::{LogOptions, LogStore, NoPeers, RaftHost};
 use clew_runtime::units::HumanDuration;
 use clew_runtime::{Deps, ServiceError, StopToken};
-use clew_storage::{Bucket, BucketConfig};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tonic::{Request, Response, Status};

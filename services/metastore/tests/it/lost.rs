@@ -5,6 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use clew_bucket::Bucket;
 use clew_catalog::{
     BackupKey, CatalogCommand, CatalogView, CommandOutcome, FeatureRange, NodeId, RegisterNode,
     RoleSet,
@@ -19,7 +20,6 @@ use clew_proto::metastore::v1::{
 };
 use clew_raft::{LogOptions, LogStore, NoPeers, RaftHost};
 use clew_runtime::{Deps, StopToken};
-use clew_storage::Bucket;
 use futures::TryStreamExt;
 
 const ADDR: &str = "localhost:1";

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use clew_bucket::Bucket;
 use clew_catalog::{
     CatalogCommand, CatalogState, CatalogView, CommandOutcome, FeatureLevel, FeatureRange, NodeId,
     RegisterNode, RoleSet, Topology,
@@ -21,7 +22,6 @@ use clew_proto::metastore::v1::{
 };
 use clew_raft::{LogOptions, LogStore, PeerServer, PeerTransport, RaftHost};
 use clew_runtime::{Clock, Deps, StopToken};
-use clew_storage::Bucket;
 use futures::future::join_all;
 use tempfile::TempDir;
 use tokio::net::TcpListener;

@@ -5,6 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use clew_bucket::Bucket;
 use clew_catalog::{
     CatalogCommand, CatalogView, CommandOutcome, FeatureRange, NodeId, RegisterNode, RoleSet,
 };
@@ -15,7 +16,6 @@ use clew_proto::metastore::v1::metastore_service_client::MetastoreServiceClient;
 use clew_proto::metastore::v1::{ApplyRequest, ViewRequest, ViewResponse};
 use clew_raft::{LogOptions, LogStore, NoPeers, RaftHost};
 use clew_runtime::{Deps, ServiceError, StopToken};
-use clew_storage::Bucket;
 
 struct RunningMetastore {
     metastore: Metastore,

@@ -15,9 +15,9 @@ use clew_coordinator::request::{DeletionRequest, SearchRequest};
 use clew_coordinator::{
     DeletedValues, DeletionResult, NameDeletionResult, NameFilter, SeriesDeletionRequest,
 };
+use clew_engine::DELETED_NAME;
 use clew_model::TenantId;
 use clew_proto::metastore::v1::DeletionRecord;
-use clew_query::DELETED_NAME;
 use clew_runtime::ServiceError;
 use clew_traceql::ParsedQuery;
 use http::{HeaderMap, Method, StatusCode, Uri};

@@ -3,9 +3,9 @@
 use std::collections::VecDeque;
 
 use clew_coordinator::queries::export::ExportBatch;
+use clew_engine::ExportedSpan;
 use clew_export::{ExportError, SpanRow, SpanWriter};
 use clew_model::{TenantId, TraceId};
-use clew_query::ExportedSpan;
 use clew_runtime::memory_budget::MemoryReservation;
 
 /// Smaller chunks are not worth a step of their own.

@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use axum::response::Response;
 use clew_coordinator::{MissingSources, PartialResult};
+use clew_engine::traces_bytes;
 use clew_jaeger::{JaegerTrace, format_trace_id};
 use clew_model::time::parse_duration;
 use clew_model::{TimeRange, TraceId, UnixNanos};
-use clew_query::traces_bytes;
 use clew_rollup::MINUTE_NANOS;
 use clew_traceql::SpanKind;
 use serde::{Serialize, Serializer};

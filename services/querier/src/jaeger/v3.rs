@@ -6,9 +6,9 @@ use std::io::Write as _;
 
 use axum::response::Response;
 use clew_coordinator::{MissingSources, PartialResult};
+use clew_engine::traces_bytes;
 use clew_model::otlp::{IdStyle, SpanView, stream_resource_spans_json};
 use clew_model::{TimeRange, TraceId};
-use clew_query::traces_bytes;
 use clew_runtime::{ServiceError, memory_budget};
 use futures::TryStreamExt as _;
 use http::StatusCode;

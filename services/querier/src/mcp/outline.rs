@@ -3,10 +3,10 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
+use clew_engine::{LoggedEvent, failure_origins, list_logs};
 use clew_model::logs::ERROR_SEVERITY;
 use clew_model::semconv::TraceFailure;
 use clew_model::{SpanId, Trace};
-use clew_query::{LoggedEvent, failure_origins, list_logs};
 use serde_json::{Value, json};
 
 use super::arguments::format_seconds;

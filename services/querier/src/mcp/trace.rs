@@ -2,10 +2,10 @@
 //! of a large trace would take many times the memory.
 
 use clew_coordinator::PartialResult;
+use clew_engine::{TraceOutline, traces_bytes};
 use clew_model::otlp::view::{SpanView, status};
 use clew_model::wire::WireError;
 use clew_model::{SpanId, Trace, TraceId};
-use clew_query::{TraceOutline, traces_bytes};
 use clew_runtime::{ServiceError, memory_budget};
 use http::StatusCode;
 use serde_json::{Value, json};

@@ -5,8 +5,8 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use clew_api::diff::PatchChange;
+use clew_engine::SpanAlignment;
 use clew_model::Trace;
-use clew_query::SpanAlignment;
 use serde_json::{Value, json};
 
 use super::call::ToolCall;

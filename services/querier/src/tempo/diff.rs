@@ -66,8 +66,8 @@ pub(crate) async fn diff_traces(
         };
         let base = whole(&request.base, base).await?;
         let compare = whole(&request.compare, compare).await?;
-        let bytes = clew_query::traces_bytes(base.trace.as_slice())
-            + clew_query::traces_bytes(compare.trace.as_slice());
+        let bytes = clew_engine::traces_bytes(base.trace.as_slice())
+            + clew_engine::traces_bytes(compare.trace.as_slice());
         let response = api.encode_json(GROWTH * bytes, move |out| {
             let [base, compare] = [&base, &compare].map(|found| found.trace.as_ref());
             let (base, compare) = base.zip(compare).ok_or_else(|| std::io::Error::other("no spans"))?;

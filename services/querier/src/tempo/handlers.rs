@@ -8,10 +8,10 @@ use bytes::Bytes;
 use clew_api::PartialNotice;
 use clew_coordinator::request::{SearchRequest, TagNamesQuery, TagValuesQuery};
 use clew_coordinator::{PartialResult, SearchProgress, SeriesProgress, TraceLookupResult};
+use clew_engine::{SpanPruner, traces_bytes};
 use clew_model::TenantId;
 use clew_model::otlp::encode_for_clients;
 use clew_proto::tempopb;
-use clew_query::{SpanPruner, traces_bytes};
 use http::{HeaderMap, StatusCode, Uri};
 use prost::Message;
 

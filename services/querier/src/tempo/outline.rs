@@ -12,6 +12,7 @@ use clew_api::trace::{
 use clew_api::{HexSpanId, PartialNotice, Uint64};
 use clew_coordinator::PartialResult;
 use clew_diagnose::operation_tree::outline_path;
+use clew_engine::{LoggedEvent, TraceOutline, failure_origins, list_logs};
 use clew_model::id::from_hex;
 use clew_model::otlp::SpanView;
 use clew_model::otlp::view::status;
@@ -19,7 +20,6 @@ use clew_model::semconv::{ErrorDescription, SpanError};
 use clew_model::trace::has_conflict;
 use clew_model::wire::WireError;
 use clew_model::{SpanId, Trace};
-use clew_query::{LoggedEvent, TraceOutline, failure_origins, list_logs};
 use http::{HeaderMap, StatusCode, Uri};
 
 use super::handlers::{RequestContext, find_trace};

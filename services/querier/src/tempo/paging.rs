@@ -7,8 +7,8 @@ use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use clew_api::params::TimeExpr;
 use clew_coordinator::request::SearchRequest;
+use clew_engine::{SearchAfter, SearchPage, SortField, SortOrder};
 use clew_model::{TraceId, UnixNanos};
-use clew_query::{SearchAfter, SearchPage, SortField, SortOrder};
 
 use crate::http::error::ApiError;
 use crate::http::query_string::QueryParams;

@@ -8,10 +8,10 @@ use clew_api::params::{ParamError, TimeBounds, TimeExpr, TimeRangeParams};
 use clew_coordinator::request::metrics::check_length;
 use clew_coordinator::request::{SearchRequest, TagNamesQuery, TagScope, TagValuesQuery};
 use clew_coordinator::{QueryConfig, TenantLimit};
+use clew_engine::{SpanPruner, may_look_for_id};
 use clew_model::time::SECOND_NANOS;
 use clew_model::{TimeRange, TraceId, UnixNanos};
 use clew_proto::tempopb;
-use clew_query::{SpanPruner, may_look_for_id};
 use clew_runtime::units::HumanDuration;
 use clew_traceql::ParsedQuery;
 

@@ -12,11 +12,11 @@ use clew_coordinator::{
     MetricsOutput, MissingSources, PartialResult, ProgressUpdate, QueryExplanation, SearchProgress,
     SearchResult, SearchTimeLimit, SeriesProgress, TagNamesResult, TagValuesResult, search_metrics,
 };
+use clew_engine::to_any_value;
 use clew_model::TenantId;
 use clew_model::time::format_rfc3339;
 use clew_proto::common::v1::KeyValue;
 use clew_proto::tempopb;
-use clew_query::to_any_value;
 use clew_runtime::ServiceError;
 use clew_runtime::memory_budget::MemoryReservation;
 use clew_traceql::series::{Exemplar, LabelValue, SeriesLabels, StepSeries};

@@ -8,10 +8,10 @@ use std::time::Duration;
 use clew_coordinator::queries::export::{ExportBatch, ExportStep};
 use clew_coordinator::request::SearchRequest;
 use clew_coordinator::{MissingSources, PartialResult};
+use clew_engine::{RecountedCalls, recount_calls};
 use clew_model::otlp::round_count;
 use clew_model::wire::WireError;
 use clew_model::{TimeRange, Trace, UnixNanos};
-use clew_query::{RecountedCalls, recount_calls};
 use clew_rollup::{
     CallSide, MINUTE_NANOS, RollupBuilder, RollupSelection, RollupSeries, SeriesFamily,
     TEXT_BYTES_MAX,

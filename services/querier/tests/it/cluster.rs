@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::Body;
+use clew_bucket::Bucket;
 use clew_catalog::{
     CatalogCommand, ClusterId, CreateCluster, DiskId, FeatureLevel, FeatureRange, IssueReplicaId,
     NodeId, OpenShardLog, RegisterNode, ReplicaId, RequestId, RoleSet, ShardId,
@@ -16,7 +17,6 @@ use clew_querier::{
 };
 use clew_runtime::clock::ManualTime;
 use clew_runtime::{Deps, MetricsRegistry, Rng, StopToken, TaskSpawner};
-use clew_storage::Bucket;
 use http::{HeaderMap, Request, StatusCode};
 use parking_lot::Mutex;
 use tower::ServiceExt;

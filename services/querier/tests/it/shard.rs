@@ -9,19 +9,19 @@ use bytes::Bytes;
 use clew_block::{
     BlockMeta, BlockOptions, BlockOrigin, BlockWriter, CompactionMeta, SpanTable, TraceFlags, pack,
 };
+use clew_bucket::Bucket;
 use clew_catalog::{
     CatalogRequest as _, CommitFlush, FlushOutcome, Incarnation, LogPosition, ObjectKey,
     ObjectMeta, ShardId,
 };
+use clew_engine::{QueryEngine, QueryError, QueryLimits, SpanSource, TableSource, encode_ids};
 use clew_model::trace::merge_traces_marking_conflicts;
 use clew_model::{ErrorKind, TenantId, Trace, TraceId, UnixNanos};
 use clew_proto::query::v1::leaf_request::{self, LeafOperation};
 use clew_proto::query::v1::{Cut, LeafRequest, LeafResponse, leaf_response};
 use clew_proto::shard::v1::shard_service_server::ShardService;
 use clew_proto::shard::v1::*;
-use clew_query::{QueryEngine, QueryError, QueryLimits, SpanSource, TableSource, encode_ids};
 use clew_runtime::{ServiceError, TaskSpawner};
-use clew_storage::Bucket;
 use parking_lot::Mutex;
 use tonic::{Request, Response, Status};
 
@@ -301,7 +301,7 @@ impl FakeShard {
         }
         if let LeafOperation::Fetch(request) = &leaf_operation {
             self.maybe_flush(&self.flushes_before_fetch).await;
-            for id in clew_query::decode_ids(&request.trace_ids).unwrap() {
+            for id in clew_engine::decode_ids(&request.trace_ids).unwrap() {
                 *self.fetches.lock().entry(id).or_default() += 1;
             }
         }

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use clew_block::{Block, PageEntry};
+use clew_bucket::Bucket;
 use clew_catalog::{ObjectKey, TenantBlock};
 use clew_model::Trace;
 use clew_rollup::AttributeOwner;
-use clew_storage::Bucket;
 
 use super::listing::all_blocks;
 use super::read::{BlockReadError, object_error, open, page};

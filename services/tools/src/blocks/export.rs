@@ -1,11 +1,11 @@
 //! `clew block export`: writes spans in formats that other programs read.
 
 use clew_block::Block;
+use clew_bucket::Bucket;
 use clew_catalog::{ObjectKey, TenantBlock};
 use clew_export::{ExportError, ExtraColumns, ROW_GROUP_BYTES, SpanRow, SpanWriter, TableOptions};
 use clew_model::Trace;
 use clew_model::otlp::{IdStyle, write_resource_spans_json_as};
-use clew_storage::Bucket;
 
 use super::read::{object_error, open, page};
 use crate::cli::ExportFormat;

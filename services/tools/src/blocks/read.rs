@@ -5,10 +5,10 @@ use std::ops::Range;
 
 use bytes::Bytes;
 use clew_block::{Block, BlockError, SearchSections, SectionKind};
+use clew_bucket::Bucket;
 use clew_catalog::{ObjectKey, TenantBlock};
 use clew_compactor::block_identity;
 use clew_model::{ErrorKind, Trace, TraceId};
-use clew_storage::Bucket;
 
 /// Sections that are neither in the tail nor opened with the index.
 const OPTIONAL_SECTIONS: [SectionKind; 9] = [
@@ -28,7 +28,7 @@ const OPTIONAL_SECTIONS: [SectionKind; 9] = [
 pub(crate) enum BlockReadError {
     /// Reading from the bucket failed.
     #[error(transparent)]
-    Storage(#[from] clew_storage::BucketError),
+    Storage(#[from] clew_bucket::BucketError),
     /// The data is not that of the block.
     #[error(transparent)]
     Block(#[from] BlockError),

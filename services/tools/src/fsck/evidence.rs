@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use clew_bucket::Bucket;
 use clew_catalog::{EvidenceIndex, EvidenceObject};
-use clew_storage::Bucket;
 
 use super::findings::{FsckReport, ObjectDamage};
 use super::{check_object, classify_damage};

@@ -1,4 +1,4 @@
-// Written by `make generate` from libs/api. Do not edit.
+// Written by `make generate` from libs/base/api. Do not edit.
 
 export type AddedOrRemovedSpan = { target: PatchTarget, span: PatchSpan, };
 

@@ -3,11 +3,11 @@
 
 use std::collections::BTreeMap;
 
+use clew_bucket::{Bucket, BucketError};
 use clew_catalog::{
     BACKUP_HEAD_BYTES, BackupKey, BackupSummary, BucketMarker, CatalogView, ClusterId, ObjectKey,
     is_restored_since,
 };
-use clew_storage::{Bucket, BucketError};
 use futures::TryStreamExt;
 
 /// A backup of a catalog in the bucket.

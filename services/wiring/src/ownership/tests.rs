@@ -1,5 +1,7 @@
 //! Tests of which buckets a process accepts.
 
+use clew_bucket::BucketOperation;
+use clew_bucket::faults::{FaultPlan, StorageFault};
 use clew_catalog::{
     BackupKey, CommitFlush, CreateCluster, DiskId, DropBlocks, FeatureRange, Incarnation,
     IssueReplicaId, LogPosition, MemoryCatalog, NodeId, ObjectMeta, OpenShardLog, RegisterNode,
@@ -8,8 +10,6 @@ use clew_catalog::{
 use clew_model::{TenantId, UnixNanos};
 use clew_proto::metastore::v1 as proto;
 use clew_runtime::Deps;
-use clew_storage::BucketOperation;
-use clew_storage::faults::{FaultPlan, StorageFault};
 use proto::metastore_service_server::{MetastoreService, MetastoreServiceServer};
 use tonic::service::Routes;
 use tonic::{Request, Response, Status};

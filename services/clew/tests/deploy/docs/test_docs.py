@@ -154,7 +154,7 @@ def test_settings_in_pages_exist():
 
 
 def test_reasons_of_rejected_spans_are_told():
-    code = (ROOT / "libs/model/src/otlp/request/rejection.rs").read_text()
+    code = (ROOT / "libs/base/model/src/otlp/request/rejection.rs").read_text()
     reasons = re.findall(r'RejectReason::\w+ => "(\w+)"', code)
     assert len(reasons) >= 8
     page = (ROOT / "docs" / "reference" / "api.md").read_text()

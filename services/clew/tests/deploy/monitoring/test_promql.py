@@ -2,7 +2,7 @@
 
 Both have the same counters, sampled each minute. Ranges in Prometheus 2 include their start, and those in
 Prometheus 3 and Clew do not. So functions of samples get ranges that start between two samples. What only
-Prometheus 3 has is tested in libs/promql/tests/promql/functions.rs.
+Prometheus 3 has is tested in libs/query/promql/tests/promql/functions.rs.
 """
 
 import collections

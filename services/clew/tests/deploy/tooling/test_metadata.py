@@ -48,7 +48,7 @@ def test_pages_name_the_oldest_rust():
 
 
 def test_the_crate_that_unifies_features_has_every_dependency():
-    manifest = tomllib.loads((ROOT / "libs" / "test-features" / "Cargo.toml").read_text())
+    manifest = tomllib.loads((ROOT / "libs/testing/test-features" / "Cargo.toml").read_text())
     external = {name for name in WORKSPACE["dependencies"] if not name.startswith("clew-")}
     # Only `make fuzz` builds libFuzzer.
     assert external - {*manifest["dependencies"], *manifest["build-dependencies"]} == {"libfuzzer-sys"}

@@ -18,13 +18,13 @@ done
 
 def copy_rocksdb_crate(checkout):
     """Makes a workspace of that crate alone, with the locked versions of its dependencies."""
-    shutil.copytree(ROOT / "libs" / "rocksdb-sys", checkout / "libs" / "rocksdb-sys")
+    shutil.copytree(ROOT / "libs/store/rocksdb-sys", checkout / "libs/store/rocksdb-sys")
     for name in ("Makefile", "Cargo.lock"):
         shutil.copy(ROOT / name, checkout)
     (checkout / "Cargo.toml").write_text("""
         [workspace]
         resolver = "3"
-        members = ["libs/rocksdb-sys"]
+        members = ["libs/store/rocksdb-sys"]
         package = { edition = "2024", rust-version = "1.90", license = "Apache-2.0", repository = "", publish = false }
         dependencies = { serde_json = "1" }
     """)
@@ -47,7 +47,7 @@ def test_rocksdb_builds_from_vendored_sources(tmp_path):
     env.pop("CLEW_SHARE_ROCKSDB", None)
 
     def check(**more):
-        (checkout / "libs" / "rocksdb-sys" / "sources" / "Cargo.toml").touch()
+        (checkout / "libs/store/rocksdb-sys" / "sources" / "Cargo.toml").touch()
         done = subprocess.run(["cargo", "check", "--locked", "--target-dir", target], cwd=checkout, env=env | more,
                               capture_output=True, text=True)
         assert done.returncode == 0, done.stderr

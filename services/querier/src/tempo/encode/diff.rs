@@ -8,11 +8,11 @@ use clew_api::diff::{
     AddedOrRemovedSpan, ModifiedSpan, PATCH_FORMAT, PatchChange, PatchOperation, PatchSpan,
     PatchStats, PatchTarget, PatchTargetKind, PatchTrace,
 };
+use clew_engine::{SpanAlignment, TraceOutline};
 use clew_model::Trace;
 use clew_model::otlp::plain_json;
 use clew_model::otlp::view::{AnyValueView, SpanView};
 use clew_model::wire::WireError;
-use clew_query::{SpanAlignment, TraceOutline};
 use clew_traceql::{SpanKind, SpanStatus};
 use serde::Serialize;
 use serde_json::Value;

@@ -2,8 +2,8 @@
 
 use clew_coordinator::request::SearchRequest;
 use clew_coordinator::{PartialResult, SearchProgress, SearchResult};
+use clew_engine::IndexedSearch;
 use clew_model::TenantId;
-use clew_query::IndexedSearch;
 use clew_runtime::ServiceError;
 use clew_traceql::FieldExpr;
 use futures::future::{BoxFuture, Either, select};

@@ -1,0 +1,301 @@
+//! Runs TraceQL metrics queries: from rollups as far as these give the same answer, and otherwise from
+//! spans. The merged counts become series.
+
+mod block_sample;
+mod estimate;
+mod from_rollups;
+mod passes;
+mod recent_steps;
+mod sampling;
+pub(crate) mod scan;
+
+use async_trait::async_trait;
+use clew_block::StepGrid;
+use clew_engine::{PartialMetrics, RollupEstimator, ValueSelector};
+use clew_model::{TenantId, TimeRange, UnixNanos};
+use clew_proto::query::v1 as query;
+use clew_proto::query::v1::Inspected;
+use clew_rollup::{FamilySet, LONG_SPAN_NANOS, RollupOptions, SeriesFamily};
+use clew_runtime::ServiceError;
+use clew_runtime::memory_budget::{self, MemoryReservation};
+use clew_traceql::ast::{MetricsFunction, MetricsQuery, Query};
+use clew_traceql::series::StepSeries;
+use clew_traceql::{CompareOp, FieldExpr, FieldRef, Intrinsic, ParsedQuery, Static};
+use futures::future::BoxFuture;
+
+use self::scan::{MetricsScan, MetricsSum, with_grid};
+use super::search::{QueryExplanation, SearchExtent};
+use crate::coordinator::QueryCoordinator;
+use crate::cost::{StepCost, StepCosts};
+use crate::error::{ReadError, ReadResult, to_service_error};
+use crate::fanout::scope::QueryScope;
+use crate::narrowing::{MatchLocation, ThinnedBlocks};
+use crate::partial::missing::{MissingSources, PartialResult};
+use crate::request::grid_range;
+use crate::request::metrics::{MetricsRequest, MetricsSampling};
+use crate::rollup_cache::RollupStore;
+use crate::run::SnapshotRead;
+use crate::snapshot::coverage::SpanCoverage;
+use crate::snapshot::tenant::TenantSnapshot;
+use crate::split::paused::{PauseQuery, PausedTraces};
+
+/// The result of a metrics query.
+#[derive(Debug)]
+pub struct MetricsOutput {
+    pub series: Vec<StepSeries>,
+    pub inspected: Inspected,
+    pub extent: SearchExtent,
+    /// Where the series lack spans that are no longer stored.
+    pub coverage: SpanCoverage,
+    /// Whether the request has allowed an [estimate](MetricsSampling::Estimate), and got one.
+    pub is_estimate: bool,
+    pub explanation: QueryExplanation,
+    /// The memory reserved for it.
+    pub reservation: MemoryReservation,
+}
+
+/// Which spans to [count](QueryCoordinator::count_spans).
+#[derive(Debug, Clone)]
+pub struct SpanCountQuery {
+    pub filter: FieldExpr,
+    /// Whether every span counts once, regardless of its sample weight.
+    pub as_stored: bool,
+}
+
+/// A compiled metrics query. All of its subqueries read the same snapshot.
+struct MetricsRead<'a> {
+    parts: &'a [MetricsScan<'a>],
+    range: TimeRange,
+    sampling: MetricsSampling,
+    options: RollupOptions,
+}
+
+/// The partial results for one tenant, one per subquery.
+struct TenantPartials {
+    partials: Vec<PartialMetrics>,
+    extent: SearchExtent,
+    coverage: SpanCoverage,
+    costs: Vec<StepCost>,
+    /// The memory reserved for them.
+    reservation: MemoryReservation,
+}
+
+#[async_trait]
+impl SnapshotRead for MetricsRead<'_> {
+    type Value = TenantPartials;
+
+    fn families(&self) -> Option<FamilySet> {
+        if self.sampling == MetricsSampling::Estimate {
+            return self.parts.iter().try_fold(FamilySet::NONE, |all, scan| {
+                let families =
+                    RollupEstimator::new(&scan.plan, &self.options)?.selection().families;
+                Some(families.iter().fold(all, FamilySet::with))
+            });
+        }
+        let has_rollups = |scan: &MetricsScan<'_>| scan.plan.select_rollup(&self.options).is_some();
+        (self.sampling != MetricsSampling::Exemplars && self.parts.iter().all(has_rollups))
+            .then_some(FamilySet::NONE.with(SeriesFamily::Operations))
+    }
+
+    async fn read(
+        &self,
+        coordinator: &QueryCoordinator,
+        snapshot: &TenantSnapshot,
+        last: bool,
+        missing: &mut MissingSources,
+    ) -> ReadResult<TenantPartials> {
+        let range = self.range;
+        snapshot.report_known_missing(range, missing);
+        let (costs, mut reservation) = (StepCosts::default(), memory_budget::new_reservation());
+        let scope = QueryScope::new(&coordinator.context, snapshot, range, last).with_costs(&costs);
+        let mut coverage =
+            SpanCoverage { expired: snapshot.coverage(range).expired, ..SpanCoverage::default() };
+        let mut partials = Vec::new();
+        for scan in self.parts {
+            let partial = Box::pin(self.count(
+                &coordinator.rollup_store,
+                scope,
+                scan,
+                &mut coverage,
+                missing,
+            ))
+            .await?;
+            reservation.grow(partial.bytes()).await?;
+            partials.push(partial);
+        }
+        let extent = SearchExtent::from_blocks(&snapshot.blocks_in(range, 0, false));
+        Ok(TenantPartials { partials, extent, coverage, costs: costs.into_steps(), reservation })
+    }
+}
+
+impl MetricsRead<'_> {
+    async fn count(
+        &self,
+        store: &RollupStore,
+        scope: QueryScope<'_>,
+        scan: &MetricsScan<'_>,
+        coverage: &mut SpanCoverage,
+        missing: &mut MissingSources,
+    ) -> ReadResult<PartialMetrics> {
+        match self.sampling {
+            MetricsSampling::Never | MetricsSampling::IfNeeded(_) => {}
+            MetricsSampling::Estimate => {
+                return match Box::pin(scan.estimate_from_rollups(store, scope, missing)).await? {
+                    Some(partial) => Ok(partial),
+                    None => count_stored(scope, scan, self.sampling, coverage, missing).await,
+                };
+            }
+            MetricsSampling::Exemplars => return scan.count_exemplars(scope).await,
+        }
+        let Some((counted, partial)) = Box::pin(scan.count_rollups(store, scope, missing)).await?
+        else {
+            return count_stored(scope, scan, self.sampling, coverage, missing).await;
+        };
+        let mut sum = MetricsSum::new(&scan.plan);
+        sum.add(scope, vec![partial]).await?;
+        let before = TimeRange { end: UnixNanos(counted.start.0 - 1), ..scope.range };
+        let after = TimeRange { start: UnixNanos(counted.end.0.saturating_add(1)), ..scope.range };
+        // These are mostly less than a minute, which needs no rollups and no sample.
+        let scan = MetricsScan { plan: scan.plan.without_rollups(), ..scan.clone() };
+        for rest in [before, after] {
+            if rest.start <= rest.end {
+                let (scope, sampling) = (scope.with_range(rest), MetricsSampling::Never);
+                let part = count_stored(scope, &scan, sampling, coverage, missing).await?;
+                sum.add(scope, vec![part]).await?;
+            }
+        }
+        Ok(sum.partial)
+    }
+}
+
+/// Counts what each source has, and records where that lacks the spans that sampling has removed.
+async fn count_stored(
+    scope: QueryScope<'_>,
+    scan: &MetricsScan<'_>,
+    sampling: MetricsSampling,
+    coverage: &mut SpanCoverage,
+    missing: &mut MissingSources,
+) -> ReadResult<PartialMetrics> {
+    if scope.snapshot.head_sums.is_some() {
+        return Err(ReadError::Restart);
+    }
+    let selectors = ValueSelector::all_of(&scan.query);
+    let location = match scan.plan.uses_rollups() {
+        true => MatchLocation::Anywhere,
+        false => Box::pin(scope.locate_matches(&selectors, ThinnedBlocks::Reported)).await?,
+    };
+    let reads_logs = scan.plan.log_plan().is_some();
+    let paused = match (sampling, scan.plan.is_local()) {
+        // An estimate counts each fragment on its own anyway.
+        (MetricsSampling::Estimate, _) => PausedTraces::default(),
+        (_, true) => Box::pin(scope.traces_with_long_spans(reads_logs, missing)).await?,
+        (_, false) => {
+            let query = PauseQuery { reads_logs, ..PauseQuery::of_range(scope.range, &selectors) };
+            scope.paused_traces(query, missing).await?
+        }
+    };
+    let (whole, scope) = (scope, location.narrow(scope));
+    let mut scan = MetricsScan { skipped: paused.ids(), ..scan.clone() };
+    loop {
+        let partial = Box::pin(scan.count_or_sample(scope, sampling, missing)).await?;
+        if !scan.plan.uses_rollups() {
+            coverage.add_thinned(
+                partial.thinned.covering(scope.snapshot.coverage(scope.range).thinned),
+                scope.range,
+            );
+        } else if partial.thinned.is_known() {
+            // A removed trace may be in the rollup of one block, and in the weights of another. So
+            // if one thinned block cannot use its rollup, none may.
+            scan.plan = scan.plan.without_rollups();
+            continue;
+        }
+        return Box::pin(scan.add_paused_traces(whole, &paused, partial, missing)).await;
+    }
+}
+
+impl QueryCoordinator {
+    /// For each query, the number of matching spans in each step. All read the same snapshot. As in
+    /// rollups, [long](LONG_SPAN_NANOS) spans count when they end.
+    ///
+    /// # Errors
+    /// [`ServiceError`] if a limit is exceeded, or if nothing can be read.
+    pub fn count_spans<'a>(
+        &'a self,
+        tenant: &'a TenantId,
+        queries: &'a [SpanCountQuery],
+        grid: StepGrid,
+    ) -> BoxFuture<'a, Result<PartialResult<Vec<Vec<f64>>>, ServiceError>> {
+        Box::pin(async move {
+            let duration = |op| {
+                let long = Static::Duration(LONG_SPAN_NANOS.cast_signed());
+                FieldExpr::compare(FieldRef::intrinsic(Intrinsic::Duration), op, long)
+            };
+            let classes = [(duration(CompareOp::Le), false), (duration(CompareOp::Gt), true)];
+            let mut parts = Vec::new();
+            for SpanCountQuery { filter, as_stored } in queries {
+                for (class, by_end) in &classes {
+                    let filter = FieldExpr::and([filter.clone(), class.clone()]);
+                    let count = MetricsQuery::new(filter, MetricsFunction::CountOverTime);
+                    let request = query::MetricsRequest {
+                        series_max: 1,
+                        as_stored: *as_stored,
+                        by_end: *by_end,
+                        ..Default::default()
+                    };
+                    parts.push(self.compile_subquery(count, request, grid)?);
+                }
+            }
+            let read = MetricsRead {
+                parts: &parts,
+                range: grid_range(grid),
+                sampling: MetricsSampling::Never,
+                options: self.rollup_options(),
+            };
+            let (all_partials, missing) = self.run(std::slice::from_ref(tenant), &read).await?;
+            let partials =
+                all_partials.into_iter().flat_map(|tenant_partials| tenant_partials.partials);
+            let mut sums = vec![vec![0.0; grid.count() as usize]; queries.len()];
+            for (at, partial) in partials.enumerate() {
+                for series in partial.finish(grid.step()).map_err(to_service_error)? {
+                    let steps = sums[at / classes.len()].iter_mut().zip(series.values);
+                    steps
+                        .filter(|(_, count)| !count.is_nan())
+                        .for_each(|(sum, count)| *sum += count);
+                }
+            }
+            Ok(PartialResult { value: sums, missing })
+        })
+    }
+
+    fn subquery_for(
+        &self,
+        query: &MetricsQuery,
+        metrics: &MetricsRequest,
+    ) -> Result<MetricsScan<'static>, ServiceError> {
+        let request = query::MetricsRequest {
+            exemplars: metrics.exemplars,
+            series_max: metrics.series_max,
+            as_stored: metrics.as_stored,
+            without_rollups: metrics.without_rollups,
+            ..query::MetricsRequest::default()
+        };
+        self.compile_subquery(query.clone(), request, metrics.grid)
+    }
+
+    fn compile_subquery(
+        &self,
+        subquery: MetricsQuery,
+        request: query::MetricsRequest,
+        grid: StepGrid,
+    ) -> Result<MetricsScan<'static>, ServiceError> {
+        let weight_attribute = self.context.config.query.weight_attribute.clone();
+        let parsed = ParsedQuery::from(Query::metrics(subquery));
+        let request = query::MetricsRequest {
+            query: parsed.text().to_owned(),
+            weight_attribute,
+            split_by_result: true,
+            ..with_grid(request, grid)
+        };
+        MetricsScan::new(&self.context, parsed, request)
+    }
+}

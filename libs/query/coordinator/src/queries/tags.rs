@@ -1,0 +1,197 @@
+//! Lists names and values of attributes from blocks and heads.
+
+pub(crate) mod scan;
+
+use async_trait::async_trait;
+use clew_engine::{
+    TagField, merge_tag_names, merge_tag_values, tag_query_has_filter, tag_query_needs_traces,
+};
+use clew_model::{TenantId, TimeRange};
+use clew_proto::query::v1::{
+    Inspected, TagNamesRequest, TagNamesResponse, TagValuesRequest, TagValuesResponse,
+};
+use clew_proto::tempopb;
+use clew_runtime::ServiceError;
+use futures::future::BoxFuture;
+
+use self::scan::TagScan;
+use crate::coordinator::QueryCoordinator;
+use crate::error::{ReadResult, to_service_error};
+use crate::fanout::scope::QueryScope;
+use crate::partial::missing::{MissingSources, PartialResult};
+use crate::request::{TagNamesQuery, TagValuesQuery};
+use crate::run::SnapshotRead;
+use crate::snapshot::tenant::TenantSnapshot;
+
+/// The key in `additional_metrics` that marks a list as truncated.
+const TRUNCATED_METRIC: &str = "truncated";
+
+/// Names by scope.
+#[derive(Debug, Default)]
+pub struct TagNamesResult {
+    pub scopes: Vec<tempopb::SearchTagsV2Scope>,
+    pub metrics: tempopb::MetadataMetrics,
+}
+
+/// Values with their types.
+#[derive(Debug, Default)]
+pub struct TagValuesResult {
+    pub values: Vec<tempopb::TagValue>,
+    pub metrics: tempopb::MetadataMetrics,
+}
+
+/// Number of blocks in a sample of names.
+const SAMPLED_BLOCKS: usize = 6;
+
+struct TagNamesRead<'a> {
+    query: &'a TagNamesQuery,
+    is_sample: bool,
+}
+
+#[async_trait]
+impl SnapshotRead for TagNamesRead<'_> {
+    type Value = TagNamesResponse;
+
+    async fn read(
+        &self,
+        coordinator: &QueryCoordinator,
+        snapshot: &TenantSnapshot,
+        last: bool,
+        missing: &mut MissingSources,
+    ) -> ReadResult<TagNamesResponse> {
+        let tags_query = self.query;
+        let range = tags_query.range.unwrap_or(TimeRange::ALL);
+        snapshot.report_known_missing(range, missing);
+        let request = TagNamesRequest {
+            tenant: snapshot.tenant.to_string(),
+            scope: tags_query.scope.leaf_scope().unwrap_or_default().to_owned(),
+            query: tags_query.query.clone(),
+            limit: tags_query.limit,
+            ..Default::default()
+        };
+        // The few spans that pass a filter may all be in the other blocks.
+        let is_sample = self.is_sample && !tag_query_has_filter(&tags_query.query);
+        let sample = is_sample.then(|| {
+            let blocks = snapshot.blocks_in(range, 0, false);
+            let one_in = blocks.len().div_ceil(SAMPLED_BLOCKS).max(1);
+            snapshot.with_sources(blocks.into_iter().step_by(one_in).collect(), |_| true)
+        });
+        let scope =
+            QueryScope::new(&coordinator.context, sample.as_ref().unwrap_or(snapshot), range, last);
+        TagScan::new(request)
+            .run(scope, tag_query_needs_traces(&tags_query.query, None), missing)
+            .await
+    }
+}
+
+struct TagValuesRead<'a>(&'a TagValuesQuery);
+
+#[async_trait]
+impl SnapshotRead for TagValuesRead<'_> {
+    type Value = TagValuesResponse;
+
+    async fn read(
+        &self,
+        coordinator: &QueryCoordinator,
+        snapshot: &TenantSnapshot,
+        last: bool,
+        missing: &mut MissingSources,
+    ) -> ReadResult<TagValuesResponse> {
+        let tags_query = self.0;
+        let field = TagField::parse(&tags_query.tag).map_err(to_service_error)?;
+        let range = tags_query.range.unwrap_or(TimeRange::ALL);
+        snapshot.report_known_missing(range, missing);
+        let bytes_max = coordinator.context.config.query.tag_values_bytes_max.0;
+        let request = TagValuesRequest {
+            tenant: snapshot.tenant.to_string(),
+            tag: tags_query.tag.clone(),
+            query: tags_query.query.clone(),
+            limit: tags_query.limit,
+            bytes_max,
+            ..Default::default()
+        };
+        let scope = QueryScope::new(&coordinator.context, snapshot, range, last);
+        TagScan::new(request)
+            .run(scope, tag_query_needs_traces(&tags_query.query, Some(&field)), missing)
+            .await
+    }
+}
+
+impl QueryCoordinator {
+    /// The attribute names on spans of `tenants`.
+    ///
+    /// # Errors
+    /// [`ServiceError`] if the request is invalid, or if nothing can be read.
+    pub fn tag_names<'a>(
+        &'a self,
+        tenants: &'a [TenantId],
+        tags_query: &'a TagNamesQuery,
+    ) -> BoxFuture<'a, Result<PartialResult<TagNamesResult>, ServiceError>> {
+        Box::pin(async move {
+            let range = tags_query.range.unwrap_or(TimeRange::ALL);
+            let is_sample = tags_query.may_sample && self.has_many_spans(tenants, range).await?;
+            let read = TagNamesRead { query: tags_query, is_sample };
+            let (found, mut missing) = self.run(tenants, &read).await?;
+            let merged = merge_tag_names(found, tags_query.limit);
+            let metrics = self.tag_metrics(merged.inspected, merged.cut, &mut missing);
+            let scope = |scope: clew_proto::query::v1::tag_names_response::Scope| {
+                tempopb::SearchTagsV2Scope { name: scope.name, tags: scope.tags }
+            };
+            let scopes = merged.scopes.into_iter().map(scope).collect();
+            let value = TagNamesResult { scopes, metrics };
+            Ok(PartialResult { value, missing })
+        })
+    }
+
+    /// The values of an attribute on spans of `tenants`.
+    ///
+    /// # Errors
+    /// [`ServiceError`] if the request is invalid, or if nothing can be read.
+    pub fn tag_values<'a>(
+        &'a self,
+        tenants: &'a [TenantId],
+        tags_query: &'a TagValuesQuery,
+    ) -> BoxFuture<'a, Result<PartialResult<TagValuesResult>, ServiceError>> {
+        Box::pin(async move {
+            let (found, mut missing) = self.run(tenants, &TagValuesRead(tags_query)).await?;
+            let merged = merge_tag_values(
+                found,
+                tags_query.limit,
+                self.context.config.query.tag_values_bytes_max.0,
+            );
+            let metrics = self.tag_metrics(merged.inspected, merged.cut, &mut missing);
+            let value = |value: clew_proto::query::v1::tag_values_response::Value| {
+                tempopb::TagValue { r#type: value.r#type, value: value.value }
+            };
+            let values = merged.values.into_iter().map(value).collect();
+            let value = TagValuesResult { values, metrics };
+            Ok(PartialResult { value, missing })
+        })
+    }
+
+    /// The metrics of a response, including whether it was truncated.
+    fn tag_metrics(
+        &self,
+        inspected: Option<Inspected>,
+        cut: bool,
+        missing: &mut MissingSources,
+    ) -> tempopb::MetadataMetrics {
+        let Inspected { bytes, reads, .. } = inspected.unwrap_or_default();
+        let mut metrics = tempopb::MetadataMetrics {
+            inspected_bytes: bytes,
+            backend_reads: reads,
+            completed_jobs: 1,
+            total_jobs: 1,
+            ..tempopb::MetadataMetrics::default()
+        };
+        if cut {
+            let limit = self.context.config.query.tag_values_bytes_max;
+            let why =
+                format!("it was truncated to {limit}: use a narrower query or a shorter range");
+            missing.add("list", "the list".to_owned(), why);
+            // Streamed responses have no other field for this.
+            metrics.additional_metrics.insert(TRUNCATED_METRIC.to_owned(), 1);
+        }
+        metrics
+    }
+}
