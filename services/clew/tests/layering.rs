@@ -9,54 +9,23 @@ use std::process::Command;
 
 use serde_json::Value;
 
-/// From the bottom up: a crate may depend on those in layers before its own.
-const LAYERS: [&[&str]; 13] = [
-    &["clew-model", "librocksdb-sys"],
-    &[
-        "clew-access",
-        "clew-api",
-        "clew-jaeger",
-        "clew-proto",
-        "clew-redaction",
-        "clew-ring",
-        "clew-runtime",
-        "clew-traceql",
-        "clew-zipkin",
-        "clew-logs",
-        FEATURES,
-    ],
-    &["clew-config", "clew-rollup", "clew-search-syntax"],
-    &[
-        "clew-block",
-        "clew-catalog",
-        "clew-diagnose",
-        "clew-export",
-        "clew-import",
-        "clew-net",
-        "clew-promql",
-        "clew-sampling",
-        "clew-slo",
-        "clew-bucket",
-        "clew-usage",
-        "clew-workload",
-    ],
-    &["clew-client", "clew-incident", "clew-metastore-client", "clew-raft", "clew-shard-client"],
-    &["clew-engine", "clew-status"],
-    &["clew-coordinator"],
-    &["clew-analysis"],
-    &["clew-ruler"],
-    &[
-        "clew-compactor",
-        "clew-distributor",
-        "clew-ingester",
-        "clew-loadtest",
-        "clew-metastore",
-        "clew-querier",
-    ],
-    &["clew-wiring"],
-    &["clew-fuzz", "clew-sim", "clew-tools"],
-    &["clew"],
+/// From the bottom up: a crate may depend on those in its own folder, and in the folders before it.
+const LAYERS: [&str; 11] = [
+    "libs/base",
+    "libs/node",
+    "libs/ingest",
+    "libs/store",
+    "libs/query",
+    "libs/insight",
+    "libs/testing",
+    "services",
+    "sim",
+    "loadtest",
+    "fuzz",
 ];
+
+/// The services that put others together, from the bottom up. The rest are roles.
+const ASSEMBLERS: [&str; 3] = ["clew-wiring", "clew-tools", "clew"];
 
 /// Depends on everything, for tests of one crate alone, and has no code.
 const FEATURES: &str = "clew-test-features";
@@ -140,19 +109,29 @@ fn dependencies() -> BTreeMap<String, BTreeSet<String>> {
     packages().into_iter().map(direct).collect()
 }
 
-fn layer(name: &str) -> Option<usize> {
-    LAYERS.iter().position(|layer| layer.contains(&name))
+/// The position in [`LAYERS`] of every crate of the workspace.
+fn layers() -> BTreeMap<String, usize> {
+    let root = root().canonicalize().unwrap();
+    let layer = |(name, package): (String, Value)| {
+        let manifest = Path::new(package["manifest_path"].as_str().unwrap());
+        let layer = LAYERS.iter().position(|folder| manifest.starts_with(root.join(folder)));
+        (name, layer.unwrap_or_else(|| panic!("{} is in no layer", manifest.display())))
+    };
+    packages().into_iter().map(layer).collect()
 }
 
 #[test]
 fn arrows_point_down() {
-    let dependencies = dependencies();
-    for (name, direct) in &dependencies {
-        let own = layer(name).unwrap_or_else(|| panic!("{name} has no layer"));
-        for dependency in direct.iter().filter(|dependency| dependencies.contains_key(*dependency))
-        {
-            let below = layer(dependency).unwrap();
-            assert!(below < own, "{name} must not depend on {dependency}");
+    let layers = layers();
+    let rank = |name: &str| ASSEMBLERS.iter().position(|assembler| *assembler == name);
+    for (name, direct) in &dependencies() {
+        for dependency in direct {
+            let Some(&layer) = layers.get(dependency) else { continue };
+            let is_allowed = match LAYERS[layer] {
+                "services" if layers[name] == layer => rank(dependency) < rank(name),
+                _ => layer <= layers[name],
+            };
+            assert!(is_allowed, "{name} must not depend on {dependency}");
         }
     }
 }
@@ -213,9 +192,9 @@ fn the_server_does_not_import_the_command_line() {
 #[test]
 fn files_are_short_and_say_what_they_are_for() {
     let mut files = Vec::new();
-    sources(&root().join("libs"), &mut files);
-    sources(&root().join("services"), &mut files);
-    sources(&root().join("loadtest"), &mut files);
+    for folder in ["libs", "services", "sim", "loadtest"] {
+        sources(&root().join(folder), &mut files);
+    }
     assert!(files.len() > 50);
     // The C interface of RocksDB is generated.
     files.retain(|file| !file.ends_with("rocksdb-sys/src/bindings.rs"));

@@ -128,7 +128,7 @@ def test_metrics_in_pages_exist():
         for name in re.findall(r"`(clew_[a-z0-9_]+)[`{]", page.read_text()):
             base = re.sub(r"_(bucket|count|sum)$", "", name)
             # Names of crates are written alike.
-            if not (ROOT / "libs" / name.removeprefix("clew_").split("_")[0]).exists():
+            if not any(ROOT.glob("libs/*/" + name.removeprefix("clew_").split("_")[0])):
                 assert f'"{base}"' in code, f"{page.name}: {name}"
 
 

@@ -42,7 +42,7 @@ def test_the_image_is_built_as_packages_are_and_runs_without_rights():
 def test_what_the_build_reads_is_sent_to_it():
     """Every file that cargo and make need is let through by .dockerignore."""
     kept = [line[1:] for line in read(".dockerignore").splitlines() if line.startswith("!")]
-    for needed in ("Cargo.toml", "Cargo.lock", "Makefile", ".cargo", ".ci", "libs", "services", "proto",
+    for needed in ("Cargo.toml", "Cargo.lock", "Makefile", ".cargo", ".ci", "libs", "services", "sim", "proto",
                    "loadtest", "fuzz", "packaging", "deploy/image", "docs/reference/openapi.yaml"):
         assert needed in kept, needed
     for name in kept:
