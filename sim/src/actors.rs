@@ -322,7 +322,7 @@ impl ClientActors {
     }
 
     /// The count must have the spans that were acknowledged in `required`, or by now.
-    async fn check_count_since(
+    pub(crate) async fn check_count_since(
         &self,
         group: GroupIndex,
         how: CountQuery,

@@ -70,6 +70,9 @@ impl ClientActors {
                 self.send_span_refs(TENANT, spans).await;
             }
             self.client.clock.sleep(2 * REFRESH_INTERVAL).await;
+            // New spans may be missing, but none may count twice. A later full update would hide that.
+            let querier = self.pick(&self.queriers);
+            self.check_count_since(group, CountQuery::Dashboard, querier, Some(&[])).await;
         }
         self.client.clock.sleep(DASHBOARD_MAX_AGE).await;
         self.refresh_dashboard(group).await;

@@ -8,10 +8,9 @@ use clew_sim::{DETECTION_SEEDS_MAX, INJECTED_BUGS};
 /// The cheapest run that is known to detect a bug. A single node costs a fifth of a cluster.
 fn cheapest_options(name: &str) -> &'static str {
     match name.trim_start_matches("bug::") {
-        "ack_before_commit" | "any_bucket" | "forget_removed" | "index_covers_all"
-        | "purge_first" | "seal_too_far" | "trust_own_clock" | "uploads_in_queue" => {
-            "--layout single"
-        }
+        "ack_before_commit" | "forget_removed" | "index_covers_all" | "purge_first"
+        | "seal_too_far" | "trust_own_clock" | "uploads_in_queue" => "--layout single",
+        "any_bucket" => "--layout single --from 13",
         "cut_without_flushed" => "--layout single --from 3",
         "list_drained_first" | "unknown_is_new" => "--layout single --from 2",
         "horizon_from_now"
