@@ -8,7 +8,7 @@
 //! IDs of parents outside the block, so that a split trace can be joined without reading pages:
 //! their number (varint), the rows of their children counted from the page's first (4 bytes each,
 //! little endian, ascending), then the IDs (8 bytes each). Earlier writers left that out.
-//! From feature level 6 on, one more column follows: the size of each span as OTLP.
+//! One more column may follow: the size of each span as OTLP.
 //! In version 3, the first two columns are [`times`], and the others are compressed.
 
 pub(crate) mod lazy;
@@ -19,7 +19,7 @@ pub(crate) mod step_grid;
 mod times;
 
 use bytes::Bytes;
-use clew_model::wire::put_varint;
+use clew_model::wire::{put_varint, unzigzag, zigzag};
 
 use self::lazy::{ColumnEncoding, LazyColumn};
 use self::times::put_times;
@@ -50,8 +50,7 @@ impl ParentLocation {
             0 => ParentLocation::Root,
             1 => ParentLocation::Elsewhere,
             coded => {
-                let coded = coded - 2;
-                let back = (coded >> 1).cast_signed() ^ -(coded & 1).cast_signed();
+                let back = unzigzag(coded - 2);
                 ParentLocation::Row(u32::try_from(i64::from(row).checked_sub(back)?).ok()?)
             }
         })
@@ -127,10 +126,7 @@ impl ColumnsWriter {
         self.parents.push(match values.parent {
             ParentLocation::Root => 0,
             ParentLocation::Elsewhere => 1,
-            ParentLocation::Row(parent) => {
-                let back = i64::from(row) - i64::from(parent);
-                2 + ((back << 1) ^ (back >> 63)).cast_unsigned()
-            }
+            ParentLocation::Row(parent) => 2 + zigzag(i64::from(row) - i64::from(parent)),
         });
     }
 

@@ -72,7 +72,7 @@ pub use page::{
 };
 pub use reader::{Block, BlockTraceIds, KeyCost, SearchSections, SplitIds};
 pub use rollup_columns::{RollupColumns, RollupRow, RollupValueVisitor};
-pub use row_columns::{RowColumns, TraceVisitor};
+pub use row_columns::{IndexedValues, RowColumns, TraceVisitor};
 pub use rowset::bitmap::RowBitmap;
 pub use rowset::row_set::{LookupResult, RowSet, ValueRows};
 pub use rowset::segments::RowSegments;

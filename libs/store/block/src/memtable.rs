@@ -547,7 +547,7 @@ impl SpanTable {
     }
 
     /// The rows of a trace below `rows_max`, ascending.
-    pub(crate) fn trace_rows(&self, trace: u32, rows_max: u32) -> impl Iterator<Item = u32> + '_ {
+    pub fn rows_of_trace(&self, trace: u32, rows_max: u32) -> impl Iterator<Item = u32> + '_ {
         let mut next = self.traces.get(trace as usize).map_or(NO_ROW, |trace| trace.first);
         std::iter::from_fn(move || {
             let row = next;

@@ -67,7 +67,7 @@ pub(crate) struct PageSections {
     pub(crate) directory: Vec<u8>,
     /// The raw shapes.
     pub(crate) shapes: Vec<u8>,
-    /// The raw value dictionary; empty in version 2.
+    /// The raw value dictionary.
     pub(crate) values: Vec<u8>,
     pub(crate) entries: Vec<PageEntry>,
 }

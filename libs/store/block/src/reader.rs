@@ -32,7 +32,7 @@ use crate::index::keys::{BlockKey, BlockKeys};
 use crate::index::postings::Postings;
 use crate::index::{
     BlockSearcher, IndexPart, IndexPartContent, IndexPartCounts, LoadedIndexParts, OpenIndexPart,
-    RareValueLocator, SearcherInputs,
+    RareValueLocator,
 };
 use crate::page::{AttributeSelection, BlockRecords, PageDirectory, SpanPage, SpanShapes};
 use crate::term::{KeyScope, SENDER_WEIGHT};
@@ -206,11 +206,7 @@ impl Block {
             locator: self.footer.section_range(SectionKind::Locator)?,
             numbers: self.footer.section_range(SectionKind::Numbers)?,
             columns: self.footer.section_range(SectionKind::Columns)?,
-            links: if self.has_links() {
-                self.footer.section_range(SectionKind::Links)?
-            } else {
-                0..0
-            },
+            links: self.footer.section_range(SectionKind::Links).unwrap_or(0..0),
         })
     }
 
@@ -261,22 +257,15 @@ impl Block {
         };
         let parts = LoadedIndexParts::new(counts, None);
         parts.supply(IndexPart::Traces, OpenIndexPart(IndexPartContent::Traces(traces)));
-        let locator = RareValueLocator::parse(
-            &self.verify_section(SectionKind::Locator, &sections.locator)?,
-        )?;
-        parts.supply(
-            IndexPart::Locator,
-            OpenIndexPart(IndexPartContent::Locator(Arc::new(locator))),
-        );
-        let whole = [
-            (IndexPart::Dictionary, &sections.dictionary),
-            (IndexPart::Numbers, &sections.numbers),
-        ];
-        for (part, bytes) in whole {
-            parts.supply(part, self.open_part(part, bytes)?);
-        }
+        let locator = self.verify_section(SectionKind::Locator, &sections.locator)?;
+        let locator = IndexPartContent::Locator(Arc::new(RareValueLocator::parse(&locator)?));
+        parts.supply(IndexPart::Locator, OpenIndexPart(locator));
+        let supply =
+            |part, bytes| self.open_part(part, bytes).map(|opened| parts.supply(part, opened));
+        supply(IndexPart::Dictionary, &sections.dictionary)?;
+        supply(IndexPart::Numbers, &sections.numbers)?;
         if self.has_links() {
-            parts.supply(IndexPart::Links, self.open_part(IndexPart::Links, &sections.links)?);
+            supply(IndexPart::Links, &sections.links)?;
         }
         for (page, chunk) in (0..).zip(open_chunks(&sections.columns, self.pages.entries())?) {
             let chunk = OpenIndexPart(IndexPartContent::Columns(Arc::new(chunk)));
@@ -291,15 +280,16 @@ impl Block {
         postings: Postings,
         parts: LoadedIndexParts,
     ) -> Result<BlockSearcher, BlockError> {
-        Ok(BlockSearcher::new(SearcherInputs {
+        Ok(BlockSearcher {
             keys: Arc::clone(&self.keys),
             postings,
-            parts,
+            parts: Arc::new(parts),
             pages: Arc::clone(&self.pages),
             records: Arc::clone(&self.records),
             rows: self.rows()?,
             has_links: self.has_links(),
-        }))
+            text: None,
+        })
     }
 
     fn rows(&self) -> Result<u32, BlockError> {
@@ -361,12 +351,8 @@ impl Block {
     /// # Errors
     /// [`BlockError::Corrupt`].
     pub fn verify_section(&self, kind: SectionKind, bytes: &Bytes) -> Result<Bytes, BlockError> {
-        unpack_section(
-            kind,
-            self.footer.section(kind)?,
-            bytes.clone(),
-            &mut Decompressor::default(),
-        )
+        let section = self.footer.section(kind)?;
+        unpack_section(kind, section, bytes.clone(), &mut Decompressor::default())
     }
 }
 

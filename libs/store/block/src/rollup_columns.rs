@@ -123,7 +123,7 @@ impl RollupColumns {
     }
 }
 
-/// See [`RowColumns::rollup_values`](crate::RowColumns::rollup_values).
+/// See [`IndexedValues::rollup_values`](crate::IndexedValues::rollup_values).
 pub(crate) fn visit_rollup_values(
     source: &impl TermSource,
     field: Option<&RollupField>,

@@ -31,7 +31,7 @@ use crate::term::{KeyScope, SENDER_WEIGHT};
 pub type TraceVisitor<'a> = dyn FnMut(u32, u64, Option<(&str, &str)>) + 'a;
 
 /// Reads the values of many rows at once.
-pub trait RowColumns {
+pub trait RowColumns: IndexedValues {
     fn row_count(&self) -> u32;
 
     /// The steps in which spans start.
@@ -43,7 +43,7 @@ pub trait RowColumns {
     /// When spans start, in nanoseconds since the epoch.
     fn starts(&self, rows: &[u32]) -> Vec<u64>;
 
-    /// The size of each span as OTLP. Blocks from below feature level 6 return the mean of its page.
+    /// The size of each span as OTLP. Blocks that do not store it return the mean of its page.
     fn sizes(&self, rows: &[u32]) -> Vec<u64>;
 
     /// Durations in nanoseconds.
@@ -73,6 +73,40 @@ pub trait RowColumns {
         Vec::new()
     }
 
+    /// The start and end time of each row's trace. Only blocks support this.
+    fn trace_periods(&self, _rows: &[u32]) -> Option<Vec<(u64, u64)>> {
+        None
+    }
+
+    /// The services of all resources, if they are quick to look up.
+    fn services(&self) -> Option<&ServiceDictionary> {
+        None
+    }
+
+    /// The number of resources.
+    fn resource_count(&self) -> u32;
+
+    /// The encoded message of a resource.
+    fn resource_message(&self, ordinal: u32) -> &[u8];
+
+    /// Requests the narrow columns of a block, without reading a value.
+    fn require_narrow(&self, _grid: &StepGrid, _resources: bool, _durations: bool) {}
+
+    /// Requests all index parts that [`IndexedValues::visit_every_value`] may need.
+    fn require_values(&self) {}
+
+    /// Whether any of the rows may have an attribute. Returns true if there is no cheap way to
+    /// tell.
+    ///
+    /// # Errors
+    /// [`BlockError::Corrupt`] when the index is damaged.
+    fn may_have_attribute(&self, _name: &str, _rows: &RowSet) -> Result<bool, BlockError> {
+        Ok(true)
+    }
+}
+
+/// The part of [`RowColumns`] that comes from the index, in the same way for tables and blocks.
+pub trait IndexedValues {
     /// Whether any span has a sampling weight from its sender, in its trace state or in the named
     /// attribute.
     fn has_sender_weights(&self, attribute: Option<&str>) -> bool;
@@ -93,22 +127,6 @@ pub trait RowColumns {
     /// # Errors
     /// No current implementation fails.
     fn visit_traces(&self, visit: &mut TraceVisitor<'_>) -> Result<(), BlockError>;
-
-    /// The start and end time of each row's trace. Only blocks support this.
-    fn trace_periods(&self, _rows: &[u32]) -> Option<Vec<(u64, u64)>> {
-        None
-    }
-
-    /// The services of all resources, if they are quick to look up.
-    fn services(&self) -> Option<&ServiceDictionary> {
-        None
-    }
-
-    /// The number of resources.
-    fn resource_count(&self) -> u32;
-
-    /// The encoded message of a resource.
-    fn resource_message(&self, ordinal: u32) -> &[u8];
 
     /// Visits the values of a span attribute, name or status message, or of an attribute or the
     /// name of events, for all rows or those `within`. Returns the rows whose complete value is not
@@ -144,21 +162,6 @@ pub trait RowColumns {
     /// The names of the attributes that spans have.
     fn attribute_names(&self) -> Vec<Arc<str>>;
 
-    /// Requests the narrow columns of a block, without reading a value.
-    fn require_narrow(&self, _grid: &StepGrid, _resources: bool, _durations: bool) {}
-
-    /// Requests all index parts that [`RowColumns::visit_every_value`] may need.
-    fn require_values(&self) {}
-
-    /// Whether any of the rows may have an attribute. Returns true if there is no cheap way to
-    /// tell.
-    ///
-    /// # Errors
-    /// [`BlockError::Corrupt`] when the index is damaged.
-    fn may_have_attribute(&self, _name: &str, _rows: &RowSet) -> Result<bool, BlockError> {
-        Ok(true)
-    }
-
     /// Visits every value of a span attribute, or of the name, status, status message or kind, each
     /// once; elements of an array one by one. Returns whether a row may have several values.
     ///
@@ -170,7 +173,7 @@ pub trait RowColumns {
         visit: &mut ValueRowsVisitor<'_>,
     ) -> Result<bool, BlockError>;
 
-    /// The rows that [`RowColumns::visit_every_value`] visits without a value because their text is
+    /// The rows that [`IndexedValues::visit_every_value`] visits without a value because their text is
     /// rare or long.
     ///
     /// # Errors
@@ -178,43 +181,91 @@ pub trait RowColumns {
     fn rows_with_unindexed_text(&self, field: &ScopedField) -> Result<RowSet, BlockError>;
 }
 
-fn attribute_names(source: &impl IndexSource) -> Vec<Arc<str>> {
-    let mut names = Vec::new();
-    source.visit_keys(&mut |scope, name, _| {
-        if scope == KeyScope::Span {
-            names.push(Arc::from(name));
-        }
-    });
-    names
+trait HasIndex {
+    fn index(&self) -> &impl IndexSource;
 }
 
-fn visit_scopes(
-    source: &impl IndexSource,
-    visit: &mut dyn FnMut(&[u8], RowSet),
-) -> Result<(), BlockError> {
-    for ordinal in 0..source.record_count(RecordKind::Scope) {
-        visit(
-            source.record_message(RecordKind::Scope, ordinal),
-            source.record_rows(RecordKind::Scope, ordinal)?,
-        );
+impl HasIndex for &BlockSearcher {
+    fn index(&self) -> &impl IndexSource {
+        *self
     }
-    Ok(())
 }
 
-fn is_weighted(source: &impl IndexSource, attribute: Option<&str>) -> bool {
-    let state_key = source.key(KeyScope::Intrinsic, SENDER_WEIGHT.as_bytes());
-    let attribute_key = || source.key(KeyScope::Span, attribute?.as_bytes());
-    state_key.is_some() || attribute_key().is_some()
+impl HasIndex for TableView<'_> {
+    fn index(&self) -> &impl IndexSource {
+        self
+    }
 }
 
-fn visit_trace_durations(
-    source: &impl IndexSource,
-    visit: &mut TraceVisitor<'_>,
-) -> Result<(), BlockError> {
-    source.visit_traces(&mut |ordinal, info| {
-        visit(ordinal, info.end.saturating_sub(info.start), info.root);
-        ControlFlow::Continue(())
-    })
+impl<T: HasIndex> IndexedValues for T {
+    fn has_sender_weights(&self, attribute: Option<&str>) -> bool {
+        let has = |scope, name: &str| self.index().key(scope, name.as_bytes()).is_some();
+        has(KeyScope::Intrinsic, SENDER_WEIGHT)
+            || attribute.is_some_and(|name| has(KeyScope::Span, name))
+    }
+
+    fn sender_weights(
+        &self,
+        within: Option<&RowSet>,
+        visit: &mut ValueVisitor<'_>,
+    ) -> Result<(), BlockError> {
+        sender_weights(self.index(), within, visit)
+    }
+
+    fn visit_traces(&self, visit: &mut TraceVisitor<'_>) -> Result<(), BlockError> {
+        self.index().visit_traces(&mut |ordinal, info| {
+            visit(ordinal, info.end.saturating_sub(info.start), info.root);
+            ControlFlow::Continue(())
+        })
+    }
+
+    fn values(
+        &self,
+        field: &ScopedField,
+        within: Option<&RowSet>,
+        visit: &mut ValueVisitor<'_>,
+    ) -> Result<RowSet, BlockError> {
+        visit_with_events(self.index(), field, within, visit)
+    }
+
+    fn rollup_values(
+        &self,
+        field: Option<&RollupField>,
+        within: Option<&RowSet>,
+        visit: &mut RollupValueVisitor<'_>,
+    ) -> Result<RowSet, BlockError> {
+        visit_rollup_values(self.index(), field, within, visit)
+    }
+
+    fn visit_scopes(&self, visit: &mut dyn FnMut(&[u8], RowSet)) -> Result<(), BlockError> {
+        let (index, kind) = (self.index(), RecordKind::Scope);
+        for ordinal in 0..index.record_count(kind) {
+            visit(index.record_message(kind, ordinal), index.record_rows(kind, ordinal)?);
+        }
+        Ok(())
+    }
+
+    fn attribute_names(&self) -> Vec<Arc<str>> {
+        let mut names = Vec::new();
+        self.index().visit_keys(&mut |scope, name, _| {
+            if scope == KeyScope::Span {
+                names.push(Arc::from(name));
+            }
+        });
+        names
+    }
+
+    fn visit_every_value(
+        &self,
+        field: &ScopedField,
+        visit: &mut ValueRowsVisitor<'_>,
+    ) -> Result<bool, BlockError> {
+        visit_every_value(self.index(), field, visit)
+    }
+
+    fn rows_with_unindexed_text(&self, field: &ScopedField) -> Result<RowSet, BlockError> {
+        unindexed_text_rows(self.index(), field)
+    }
 }
 
 /// The step in which all spans of a trace start, [`NO_STEP`] if they lie outside; `None` if they
@@ -336,22 +387,6 @@ impl RowColumns for &BlockSearcher {
         weights
     }
 
-    fn visit_traces(&self, visit: &mut TraceVisitor<'_>) -> Result<(), BlockError> {
-        visit_trace_durations(*self, visit)
-    }
-
-    fn has_sender_weights(&self, attribute: Option<&str>) -> bool {
-        is_weighted(*self, attribute)
-    }
-
-    fn sender_weights(
-        &self,
-        within: Option<&RowSet>,
-        visit: &mut ValueVisitor<'_>,
-    ) -> Result<(), BlockError> {
-        sender_weights(*self, within, visit)
-    }
-
     fn trace_periods(&self, rows: &[u32]) -> Option<Vec<(u64, u64)>> {
         // Two loops without dependencies between rows, so that their cache misses overlap.
         let table = BlockSearcher::traces(self);
@@ -370,41 +405,15 @@ impl RowColumns for &BlockSearcher {
     }
 
     fn resource_count(&self) -> u32 {
-        crate::encoding::codec::to_u32(self.records().resources.len())
+        crate::encoding::codec::to_u32(self.records.resources.len())
     }
 
     fn resource_message(&self, ordinal: u32) -> &[u8] {
-        self.records().resources.get(ordinal as usize).map_or(&[], |resource| &resource.bytes)
-    }
-
-    fn values(
-        &self,
-        field: &ScopedField,
-        within: Option<&RowSet>,
-        visit: &mut ValueVisitor<'_>,
-    ) -> Result<RowSet, BlockError> {
-        visit_with_events(*self, field, within, visit)
-    }
-
-    fn attribute_names(&self) -> Vec<Arc<str>> {
-        attribute_names(*self)
-    }
-
-    fn visit_scopes(&self, visit: &mut dyn FnMut(&[u8], RowSet)) -> Result<(), BlockError> {
-        visit_scopes(*self, visit)
-    }
-
-    fn rollup_values(
-        &self,
-        field: Option<&RollupField>,
-        within: Option<&RowSet>,
-        visit: &mut RollupValueVisitor<'_>,
-    ) -> Result<RowSet, BlockError> {
-        visit_rollup_values(*self, field, within, visit)
+        self.records.resources.get(ordinal as usize).map_or(&[], |resource| &resource.bytes)
     }
 
     fn require_narrow(&self, grid: &StepGrid, resources: bool, durations: bool) {
-        let parts = self.parts();
+        let parts = &self.parts;
         if parts.has_narrow_columns && StartSecondsColumn::grid_in_seconds(grid).is_some() {
             parts.seconds();
         }
@@ -417,25 +426,13 @@ impl RowColumns for &BlockSearcher {
     }
 
     fn require_values(&self) {
-        self.parts().require_values();
+        self.parts.require_values();
     }
 
     fn may_have_attribute(&self, name: &str, rows: &RowSet) -> Result<bool, BlockError> {
         let Some(key) = self.key(KeyScope::Span, name.as_bytes()) else { return Ok(false) };
         Ok(!self.has_key_postings(key.handle)
             || self.key_rows(key.handle)?.intersection_len(rows) > 0)
-    }
-
-    fn visit_every_value(
-        &self,
-        field: &ScopedField,
-        visit: &mut ValueRowsVisitor<'_>,
-    ) -> Result<bool, BlockError> {
-        visit_every_value(*self, field, visit)
-    }
-
-    fn rows_with_unindexed_text(&self, field: &ScopedField) -> Result<RowSet, BlockError> {
-        unindexed_text_rows(*self, field)
     }
 }
 
@@ -519,22 +516,6 @@ impl RowColumns for TableView<'_> {
         rows.iter().filter_map(|row| self.table().trace_of_row(*row)).collect()
     }
 
-    fn visit_traces(&self, visit: &mut TraceVisitor<'_>) -> Result<(), BlockError> {
-        visit_trace_durations(self, visit)
-    }
-
-    fn has_sender_weights(&self, attribute: Option<&str>) -> bool {
-        is_weighted(self, attribute)
-    }
-
-    fn sender_weights(
-        &self,
-        within: Option<&RowSet>,
-        visit: &mut ValueVisitor<'_>,
-    ) -> Result<(), BlockError> {
-        sender_weights(self, within, visit)
-    }
-
     fn resource_count(&self) -> u32 {
         crate::encoding::codec::to_u32(self.table().resources().entries().len())
     }
@@ -542,43 +523,5 @@ impl RowColumns for TableView<'_> {
     fn resource_message(&self, ordinal: u32) -> &[u8] {
         let entries = self.table().resources().entries();
         entries.get(ordinal as usize).map_or(&[], |entry| &entry.record.bytes)
-    }
-
-    fn values(
-        &self,
-        field: &ScopedField,
-        within: Option<&RowSet>,
-        visit: &mut ValueVisitor<'_>,
-    ) -> Result<RowSet, BlockError> {
-        visit_with_events(self, field, within, visit)
-    }
-
-    fn attribute_names(&self) -> Vec<Arc<str>> {
-        attribute_names(self)
-    }
-
-    fn visit_scopes(&self, visit: &mut dyn FnMut(&[u8], RowSet)) -> Result<(), BlockError> {
-        visit_scopes(self, visit)
-    }
-
-    fn rollup_values(
-        &self,
-        field: Option<&RollupField>,
-        within: Option<&RowSet>,
-        visit: &mut RollupValueVisitor<'_>,
-    ) -> Result<RowSet, BlockError> {
-        visit_rollup_values(self, field, within, visit)
-    }
-
-    fn visit_every_value(
-        &self,
-        field: &ScopedField,
-        visit: &mut ValueRowsVisitor<'_>,
-    ) -> Result<bool, BlockError> {
-        visit_every_value(self, field, visit)
-    }
-
-    fn rows_with_unindexed_text(&self, field: &ScopedField) -> Result<RowSet, BlockError> {
-        unindexed_text_rows(self, field)
     }
 }

@@ -89,7 +89,7 @@ impl BlockWriter {
 
     /// How many spans there are so far.
     pub const fn spans(&self) -> u32 {
-        self.assembler.rows()
+        self.assembler.rows
     }
 
     /// The size of the spans so far as OTLP. Memory use is proportional to it.
@@ -164,7 +164,7 @@ impl BlockWriter {
 
     /// Records the traces that sampling removed from the blocks that this one replaces.
     pub fn set_removed_traces(&mut self, removed: RemovedTraces) {
-        self.assembler.set_removed_traces(removed);
+        self.assembler.removed = removed;
     }
 
     /// The finished block.
@@ -172,12 +172,9 @@ impl BlockWriter {
     /// # Errors
     /// [`BlockError::Engine`] when the index or the compressor fails.
     pub fn finish(mut self) -> Result<Vec<u8>, BlockError> {
-        self.assembler.set_log_block(self.logs.map(|logs| logs.finish()).transpose()?);
-        let rows = MappedTermStore {
-            terms: &self.terms,
-            renumbered: None,
-            rows_max: self.assembler.rows(),
-        };
+        self.assembler.logs = self.logs.map(|logs| logs.finish()).transpose()?;
+        let rows =
+            MappedTermStore { terms: &self.terms, renumbered: None, rows_max: self.assembler.rows };
         self.assembler.finish(&[rows])
     }
 }

@@ -4,21 +4,21 @@
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum SeriesFamily {
     /// [`crate::RollupSeries::Operation`].
-    Operations,
+    Operations = 0,
     /// [`crate::RollupSeries::Call`].
-    Calls,
+    Calls = 1,
     /// [`crate::RollupSeries::Request`].
-    Requests,
+    Requests = 2,
     /// [`crate::RollupSeries::Own`].
-    OwnTimes,
+    OwnTimes = 3,
     /// [`crate::RollupSeries::Gap`].
-    Gaps,
+    Gaps = 4,
     /// [`crate::RollupSeries::Peer`].
-    Peers,
+    Peers = 5,
     /// [`crate::RollupSeries::Failure`].
-    Failures,
+    Failures = 6,
     /// [`crate::RollupSeries::Usage`].
-    Usage,
+    Usage = 7,
 }
 
 impl SeriesFamily {
@@ -52,16 +52,7 @@ impl SeriesFamily {
 
     /// The family's number in storage and messages.
     pub(crate) const fn number(self) -> u8 {
-        match self {
-            SeriesFamily::Operations => 0,
-            SeriesFamily::Calls => 1,
-            SeriesFamily::Requests => 2,
-            SeriesFamily::OwnTimes => 3,
-            SeriesFamily::Gaps => 4,
-            SeriesFamily::Peers => 5,
-            SeriesFamily::Failures => 6,
-            SeriesFamily::Usage => 7,
-        }
+        self as u8
     }
 }
 

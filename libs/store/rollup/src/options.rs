@@ -15,8 +15,7 @@ const RULES_SHIFT: u32 = 2;
 /// The generation of the encoding.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
 pub enum RollupFormat {
-    /// Version 3, which nodes below feature level 5 read. It has no dimensions, no exact thresholds
-    /// and fewer kinds of calls.
+    /// Version 3. It has no dimensions, no exact thresholds and fewer kinds of calls.
     Legacy,
     #[default]
     Current,

@@ -26,13 +26,13 @@ pub const LONG_SPAN_NANOS: u64 = crate::minute::MINUTE_NANOS;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum ConnectionType {
     /// One calls the other.
-    Direct,
+    Direct = 0,
     /// One sends messages that the other receives.
-    Messaging,
+    Messaging = 1,
     /// A service calls a database.
-    Database,
+    Database = 2,
     /// The server has sent no span, and is only known from the client's.
-    Virtual,
+    Virtual = 3,
 }
 
 impl From<PeerKind> for ConnectionType {
@@ -48,12 +48,7 @@ impl From<PeerKind> for ConnectionType {
 impl ConnectionType {
     /// The number in storage and messages.
     pub(crate) const fn number(self) -> u64 {
-        match self {
-            ConnectionType::Direct => 0,
-            ConnectionType::Messaging => 1,
-            ConnectionType::Database => 2,
-            ConnectionType::Virtual => 3,
-        }
+        self as u64
     }
 
     pub(crate) fn from_number(number: u64) -> Option<ConnectionType> {

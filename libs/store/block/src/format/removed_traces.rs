@@ -2,7 +2,7 @@
 //! these traces that arrive later must be removed too.
 //!
 //! Raw form: their number, then a 48-bit hash of each ID, ascending and delta-encoded; all varints.
-//! From feature level 7 on, a second such list may follow, with the spans that were counted ahead.
+//! A second such list may follow, with the spans that were counted ahead.
 
 use clew_model::TraceId;
 use clew_model::otlp::view::SpanView;

@@ -14,16 +14,16 @@ use clew_traceql::value::Static;
 use super::column_reader::BlockColumns;
 use super::keys::BlockKeys;
 use super::postings::Postings;
-use super::{AttributeIndex, IndexPart, LoadedIndexParts, OpenIndexPart};
+use super::{IndexPart, LoadedIndexParts, OpenIndexPart};
 use crate::columns::ParentLocation;
 use crate::error::BlockError;
 use crate::format::services::ServiceDictionary;
 use crate::format::trace_table::TraceTable;
 use crate::lookup::any_field::{AnyFieldLookup, lookup_any_field, lookup_each_field};
-use crate::lookup::probe::{TermProbe, scalar_probe};
+use crate::lookup::probe::scalar_probe;
 use crate::lookup::records::lookup_resources;
 use crate::lookup::source::{
-    IndexSource, IndexedTraceInfo, KeyInfo, PostingsAddress, RecordKind, TermSource, TermVisitor,
+    IndexSource, IndexedTraceInfo, PostingsAddress, RecordKind, TermSource,
 };
 use crate::lookup::tags::{self, TagName, TagValueSink, TagValuesEnd};
 use crate::lookup::{FILTERED_SHARE, duration_bounds, lookup, row_values};
@@ -41,37 +41,21 @@ use crate::text::{TextDirectory, TextPattern, TextSearcher};
 /// parts and repeat the operation.
 #[derive(Debug, Clone)]
 pub struct BlockSearcher {
-    index: AttributeIndex,
-    parts: Arc<LoadedIndexParts>,
-    records: Arc<BlockRecords>,
-    pages: Arc<PageDirectory>,
-    has_links: bool,
-    text: Option<Arc<TextSearcher>>,
-}
-
-/// The arguments of [`BlockSearcher::new`].
-pub(crate) struct SearcherInputs {
     pub(crate) keys: Arc<BlockKeys>,
     pub(crate) postings: Postings,
-    pub(crate) parts: LoadedIndexParts,
-    pub(crate) pages: Arc<PageDirectory>,
+    pub(crate) parts: Arc<LoadedIndexParts>,
     pub(crate) records: Arc<BlockRecords>,
+    pub(crate) pages: Arc<PageDirectory>,
     pub(crate) rows: u32,
     /// Whether the block has an index of span links.
     pub(crate) has_links: bool,
+    pub(crate) text: Option<Arc<TextSearcher>>,
 }
 
 /// The placeholder for a trace table that is not loaded.
 static NO_TRACES: LazyLock<TraceTable> = LazyLock::new(TraceTable::default);
 
 impl BlockSearcher {
-    pub(crate) fn new(search: SearcherInputs) -> BlockSearcher {
-        let SearcherInputs { keys, postings, parts, pages, records, rows, has_links } = search;
-        let parts = Arc::new(parts);
-        let index = AttributeIndex::new(keys, postings, Arc::clone(&parts), rows);
-        BlockSearcher { index, parts, records, pages, has_links, text: None }
-    }
-
     pub(crate) fn use_text_index(&mut self, directory: Arc<TextDirectory>) {
         let text = TextSearcher::new(directory, Arc::clone(&self.parts), self.row_count());
         self.text = Some(Arc::new(text));
@@ -165,7 +149,7 @@ impl BlockSearcher {
         };
         match self.key(KeyScope::Span, name.as_bytes()) {
             Some(key) if !key.repeated && text.len() <= STRING_BYTES_MAX => {
-                let pages = self.index.pages_of_text(key.handle, text.as_bytes());
+                let pages = self.pages_of_text(key.handle, text.as_bytes());
                 pages.into_iter().map(|page| page as usize).collect()
             }
             _ => Vec::new(),
@@ -188,7 +172,7 @@ impl BlockSearcher {
         };
         if let Some(key) = self.key(KeyScope::Span, name.as_bytes()) {
             // A row has only one value, so no row with a rare string also matched a term.
-            found.rows.subtract(&self.index.rare_text_rows(key.handle)?);
+            found.rows.subtract(&self.rare_text_rows(key.handle)?);
             found.rows.union_with(&RowSet::from_ascending(verified));
             found.exact = true;
         }
@@ -247,12 +231,12 @@ impl BlockSearcher {
     }
 
     pub fn row_count(&self) -> u32 {
-        self.index.rows()
+        self.rows
     }
 
     /// About how many bytes of memory the posting lists take.
     pub fn postings_bytes(&self) -> usize {
-        self.index.postings_bytes()
+        self.postings.raw_length()
     }
 
     pub fn traces(&self) -> &TraceTable {
@@ -265,19 +249,11 @@ impl BlockSearcher {
 
     /// Whether the rows of a key have a posting list of their own.
     pub(crate) fn has_key_postings(&self, key: u32) -> bool {
-        self.index.keys().get(key).is_some_and(|key| !key.postings.is_empty())
+        self.keys.get(key).is_some_and(|key| !key.postings.is_empty())
     }
 
     pub(crate) fn has_rare_texts(&self, key: u32) -> bool {
-        self.index.keys().get(key).is_some_and(|key| key.rare_texts.is_some())
-    }
-
-    pub(crate) fn parts(&self) -> &LoadedIndexParts {
-        &self.parts
-    }
-
-    pub(crate) fn records(&self) -> &BlockRecords {
-        &self.records
+        self.keys.get(key).is_some_and(|key| key.rare_texts.is_some())
     }
 
     /// The start and end of a row's span, nanoseconds since the epoch.
@@ -301,81 +277,30 @@ impl BlockSearcher {
     }
 }
 
-impl TermSource for BlockSearcher {
-    fn key(&self, scope: KeyScope, name: &[u8]) -> Option<KeyInfo> {
-        let handle = self.index.keys().find(scope, name)?;
-        let key = self.index.keys().get(handle)?;
-        Some(KeyInfo { handle, repeated: key.repeated, has_nesting: key.has_nesting })
-    }
-
-    fn visit_terms(
-        &self,
-        key: u32,
-        probe: Option<&TermProbe>,
-        visit: &mut TermVisitor<'_>,
-    ) -> Result<(), BlockError> {
-        self.index.visit_terms(key, probe, visit)
-    }
-
-    fn visit_rows(
-        &self,
-        address: &PostingsAddress,
-        visit: &mut dyn FnMut(ValueRows<'_>),
-    ) -> Result<(), BlockError> {
-        match address {
-            PostingsAddress::Postings(range, count) => {
-                self.index.visit_postings(range, *count, visit)
-            }
-            PostingsAddress::Term(_) => Ok(()),
-        }
-    }
-
-    fn rare_text_rows(&self, key: u32) -> Result<RowSet, BlockError> {
-        self.index.rare_text_rows(key)
-    }
-
-    fn visit_rare_text_rows(
-        &self,
-        key: u32,
-        visit: &mut dyn FnMut(ValueRows<'_>),
-    ) -> Result<(), BlockError> {
-        self.index.visit_rare_text_rows(key, visit)
-    }
-
-    fn visit_rare_numbers(
-        &self,
-        key: u32,
-        type_code: u8,
-        visit: &mut dyn FnMut(u32, u64),
-    ) -> Result<(), BlockError> {
-        self.index.visit_rare_numbers(key, type_code, visit)
-    }
-}
-
 impl IndexSource for BlockSearcher {
     fn row_limit(&self) -> u32 {
-        self.index.rows()
+        self.rows
     }
 
     fn visit_keys(&self, visit: &mut dyn FnMut(KeyScope, &str, u64)) {
-        for key in self.index.keys().all() {
+        for key in self.keys.all() {
             visit(key.scope, &key.name, u64::from(key.rows));
         }
     }
 
     fn add_rows(&self, address: &PostingsAddress, rows: &mut RowSet) -> Result<(), BlockError> {
         match address {
-            PostingsAddress::Postings(range, count) => self.index.add_postings(range, *count, rows),
+            PostingsAddress::Postings(range, count) => self.add_postings(range, *count, rows),
             PostingsAddress::Term(_) => Ok(()),
         }
     }
 
     fn add_rare_text(&self, key: u32, text: &[u8], rows: &mut RowSet) -> Result<bool, BlockError> {
-        let pages = self.index.pages_of_text(key, text);
+        let pages = self.pages_of_text(key, text);
         if pages.is_empty() {
             return Ok(true);
         }
-        let rare = self.index.rare_text_rows(key)?;
+        let rare = self.rare_text_rows(key)?;
         for page in pages {
             let page = self.pages.entries().get(page as usize);
             let page = page.map_or(0..0, |page| page.first_row..page.first_row + page.rows);
@@ -401,7 +326,7 @@ impl IndexSource for BlockSearcher {
 
     fn count_record_rows(&self, kind: RecordKind) -> Result<Vec<u64>, BlockError> {
         let mut counts = vec![0; self.record_count(kind) as usize];
-        self.index.visit_terms(record_key(kind), None, &mut |term| {
+        self.visit_terms(record_key(kind), None, &mut |term| {
             let ordinal = term.value.try_into().map_or(u32::MAX, u32::from_be_bytes);
             if let Some(count) = counts.get_mut(ordinal as usize) {
                 *count = self.count_rows(&term.address);
@@ -412,7 +337,19 @@ impl IndexSource for BlockSearcher {
     }
 
     fn key_rows(&self, key: u32) -> Result<RowSet, BlockError> {
-        self.index.key_rows(key)
+        let Some(entry) = self.keys.get(key) else { return Ok(RowSet::new()) };
+        let mut rows = RowSet::new();
+        if entry.postings.is_empty() {
+            self.visit_terms(key, None, &mut |term| {
+                if let PostingsAddress::Postings(address, count) = &term.address {
+                    self.add_postings(address, *count, &mut rows)?;
+                }
+                Ok(ControlFlow::Continue(()))
+            })?;
+        } else {
+            self.add_postings(&entry.postings, entry.rows, &mut rows)?;
+        }
+        Ok(rows)
     }
 
     fn record_count(&self, kind: RecordKind) -> u32 {
@@ -433,7 +370,7 @@ impl IndexSource for BlockSearcher {
     fn record_rows(&self, kind: RecordKind, ordinal: u32) -> Result<RowSet, BlockError> {
         let probe = scalar_probe(code::ORDINAL, &ordinal.to_be_bytes());
         let mut rows = RowSet::new();
-        self.index.visit_terms(record_key(kind), Some(&probe), &mut |term| {
+        self.visit_terms(record_key(kind), Some(&probe), &mut |term| {
             self.add_rows(&term.address, &mut rows)?;
             Ok(ControlFlow::Continue(()))
         })?;
@@ -447,7 +384,7 @@ impl IndexSource for BlockSearcher {
         visit: &mut dyn FnMut(u32, ValueRows<'_>),
     ) -> Result<(), BlockError> {
         // Each lookup of a single term would decode a block of the dictionary.
-        self.index.visit_terms(record_key(kind), None, &mut |term| {
+        self.visit_terms(record_key(kind), None, &mut |term| {
             let ordinal = term.value.try_into().map_or(u32::MAX, u32::from_be_bytes);
             if ordinals.binary_search(&ordinal).is_ok() {
                 self.visit_rows(&term.address, &mut |rows| visit(ordinal, rows))?;
@@ -467,7 +404,7 @@ impl IndexSource for BlockSearcher {
     }
 
     fn retain_roots(&self, rows: &mut RowSet) {
-        if self.index.keys().get(intrinsic::ROOT).is_some_and(|key| key.has_only_roots) {
+        if self.keys.get(intrinsic::ROOT).is_some_and(|key| key.has_only_roots) {
             return;
         }
         let columns = self.columns();
@@ -495,7 +432,7 @@ impl IndexSource for BlockSearcher {
 
     fn rows_linking_to(&self, trace: &[u8]) -> Option<RowSet> {
         let links = self.has_links.then(|| self.parts.links())?;
-        Some(links.map(|links| links.rows(trace, self.index.rows())).unwrap_or_default())
+        Some(links.map(|links| links.rows(trace, self.rows)).unwrap_or_default())
     }
 
     fn find_trace(&self, id: &TraceId) -> Option<u32> {

@@ -2,7 +2,7 @@
 
 pub(super) mod negation;
 
-use std::ops::Bound;
+use std::ops::{Bound, RangeBounds};
 use std::sync::Arc;
 
 use clew_traceql::plan::ValuePredicate;
@@ -90,17 +90,8 @@ impl ProbeValues {
         match self {
             ProbeValues::One(one) => one == value,
             ProbeValues::Between(low, high) => {
-                let above = match low {
-                    Bound::Unbounded => true,
-                    Bound::Included(low) => value >= low.as_slice(),
-                    Bound::Excluded(low) => value > low.as_slice(),
-                };
-                above
-                    && match high {
-                        Bound::Unbounded => true,
-                        Bound::Included(high) => value <= high.as_slice(),
-                        Bound::Excluded(high) => value < high.as_slice(),
-                    }
+                let [low, high] = [low, high].map(|bound| bound.as_ref().map(Vec::as_slice));
+                RangeBounds::<[u8]>::contains(&(low, high), value)
             }
         }
     }

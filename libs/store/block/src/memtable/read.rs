@@ -134,11 +134,6 @@ impl SpanTable {
         Some(period.within(trace.period))
     }
 
-    /// The rows of a trace below `rows_max`, ascending.
-    pub fn rows_of_trace(&self, trace: u32, rows_max: u32) -> impl Iterator<Item = u32> + '_ {
-        self.trace_rows(trace, rows_max)
-    }
-
     /// The earliest start and the latest end of a trace's spans below `rows_max`, nanoseconds
     /// since the epoch, and how many spans there are; `None` if there are none.
     pub fn trace_extent(&self, trace: u32, rows_max: u32) -> Option<TraceExtent> {
@@ -146,7 +141,7 @@ impl SpanTable {
         let SpanTableTrace { id, mut period, rows: mut spans, .. } = *entry;
         if entry.last >= rows_max {
             (period, spans) = (TimeInterval::default(), 0);
-            for row in self.trace_rows(trace, rows_max) {
+            for row in self.rows_of_trace(trace, rows_max) {
                 period = period.covering(self.rows[row as usize].period);
                 spans += 1;
             }
@@ -173,7 +168,7 @@ impl SpanTable {
         rows_max: u32,
         attributes: AttributeSelection<'_>,
     ) -> Option<Trace> {
-        let (id, rows) = (self.trace_id(trace)?, self.trace_rows(trace, rows_max));
+        let (id, rows) = (self.trace_id(trace)?, self.rows_of_trace(trace, rows_max));
         let spans = Vec::from_iter(rows.filter_map(|row| self.projected_span(row, attributes)));
         (!spans.is_empty()).then_some(Trace { id, spans })
     }
@@ -319,7 +314,7 @@ impl TableView<'_> {
     ) -> Option<TraceAccumulator> {
         identities.clear();
         let mut sum: Option<TraceAccumulator> = None;
-        for at in self.table.trace_rows(trace, self.rows_max) {
+        for at in self.table.rows_of_trace(trace, self.rows_max) {
             let row = &self.table.rows[at as usize];
             identities.push((row.span_id, row.kind));
             let sum = sum.get_or_insert(TraceAccumulator::default());
@@ -383,17 +378,8 @@ impl IndexSource for TableView<'_> {
     }
 
     fn count_record_rows(&self, kind: RecordKind) -> Result<Vec<u64>, BlockError> {
-        let (table, rows_max) = (self.table, self.rows_max);
-        Ok(match kind {
-            RecordKind::Resource => {
-                let entries = table.resources.entries().iter();
-                entries.map(|entry| entry.rows(rows_max).len() as u64).collect()
-            }
-            RecordKind::Scope => {
-                let entries = table.scopes.entries().iter();
-                entries.map(|entry| entry.rows(rows_max).len() as u64).collect()
-            }
-        })
+        let count = |ordinal| self.record_row_list(kind, ordinal).len() as u64;
+        Ok((0..self.record_count(kind)).map(count).collect())
     }
 
     fn add_rare_text(&self, key: u32, text: &[u8], rows: &mut RowSet) -> Result<bool, BlockError> {
@@ -433,9 +419,7 @@ impl IndexSource for TableView<'_> {
         }
         rows.sort_unstable();
         rows.dedup();
-        let mut set = RowSet::new();
-        set.extend_sorted(&rows);
-        Ok(set)
+        Ok(RowSet::from_ascending(&rows))
     }
 
     fn record_count(&self, kind: RecordKind) -> u32 {
@@ -526,7 +510,7 @@ impl IndexSource for TableView<'_> {
     }
 
     fn add_trace_rows(&self, trace: u32, rows: &mut RowSet) {
-        for row in self.table.trace_rows(trace, self.rows_max) {
+        for row in self.table.rows_of_trace(trace, self.rows_max) {
             rows.insert(row);
         }
     }

@@ -93,20 +93,19 @@ impl Block {
     pub fn open_part(&self, part: IndexPart, bytes: &Bytes) -> Result<OpenIndexPart, BlockError> {
         let missing = || BlockError::corrupt("index", "a part is missing");
         let directory = || self.directory.as_ref().ok_or_else(missing);
+        let verified = |kind| self.verify_section(kind, bytes);
         Ok(OpenIndexPart(match part {
             IndexPart::Traces => IndexPartContent::Traces(Arc::new(self.trace_table(bytes)?)),
             IndexPart::TextChunk(chunk) => {
                 IndexPartContent::TextChunk(self.text_directory()?.open_chunk(chunk, bytes)?)
             }
             IndexPart::TextTerms => {
-                let section = self.verify_section(SectionKind::TextTerms, bytes)?;
-                IndexPartContent::TextTerms(Arc::new(TextTerms::parse(
-                    &section,
-                    self.text_directory()?,
-                )?))
+                let terms =
+                    TextTerms::parse(&verified(SectionKind::TextTerms)?, self.text_directory()?)?;
+                IndexPartContent::TextTerms(Arc::new(terms))
             }
             IndexPart::Dictionary => {
-                let section = self.verify_section(SectionKind::Dictionary, bytes)?;
+                let section = verified(SectionKind::Dictionary)?;
                 IndexPartContent::Dictionary(Arc::new(TermDictionary::open(section)?))
             }
             IndexPart::Locator => IndexPartContent::Locator(Arc::new(
@@ -116,26 +115,22 @@ impl Block {
                 directory()?.locator.verify(chunk, bytes)?;
                 IndexPartContent::Slots(bytes.clone())
             }
-            IndexPart::Numbers => {
-                IndexPartContent::Numbers(self.verify_section(SectionKind::Numbers, bytes)?)
-            }
+            IndexPart::Numbers => IndexPartContent::Numbers(verified(SectionKind::Numbers)?),
             IndexPart::Seconds => {
-                let section = self.verify_section(SectionKind::Seconds, bytes)?;
-                IndexPartContent::Seconds(Arc::new(StartSecondsColumn::parse(
-                    &section,
-                    self.rows()?,
-                )?))
+                let seconds =
+                    StartSecondsColumn::parse(&verified(SectionKind::Seconds)?, self.rows()?)?;
+                IndexPartContent::Seconds(Arc::new(seconds))
             }
             IndexPart::RowResources => {
-                let section = self.verify_section(SectionKind::RowResources, bytes)?;
+                let section = verified(SectionKind::RowResources)?;
                 IndexPartContent::RowResources(NarrowColumn::parse(section, self.rows()?)?)
             }
             IndexPart::QuantizedDurations => {
-                let section = self.verify_section(SectionKind::QuantizedDurations, bytes)?;
+                let section = verified(SectionKind::QuantizedDurations)?;
                 IndexPartContent::QuantizedDurations(NarrowColumn::parse(section, self.rows()?)?)
             }
             IndexPart::Links => {
-                let section = self.verify_section(SectionKind::Links, bytes)?;
+                let section = verified(SectionKind::Links)?;
                 IndexPartContent::Links(Arc::new(SpanLinkIndex::parse(&section)?))
             }
             IndexPart::Postings(frame) => {

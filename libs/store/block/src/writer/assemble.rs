@@ -19,7 +19,7 @@ use super::{BlockMeta, BlockOptions, TraceFlags};
 use crate::columns::{ColumnRow, ParentLocation};
 use crate::encoding::codec::to_u32;
 use crate::error::BlockError;
-use crate::format::footer::{BlockFooter, FormatVersion, SectionCodec, SectionKind};
+use crate::format::footer::{BlockFooter, FormatVersion, SectionKind};
 use crate::format::records::RecordInterner;
 use crate::format::removed_traces::RemovedTraces;
 use crate::format::trace_filter::TraceFilter;
@@ -47,17 +47,17 @@ pub(super) struct BlockAssembler {
     counted: Option<Rollup>,
     /// Is added to the rollup that is counted from the spans.
     pub(super) usage: Rollup,
-    removed: RemovedTraces,
+    pub(super) removed: RemovedTraces,
     pub(super) errors: BlockErrors,
     /// The block with the log records.
-    logs: Option<Vec<u8>>,
-    pages: PagesWriter,
+    pub(super) logs: Option<Vec<u8>>,
+    pub(super) pages: PagesWriter,
     traces: TraceTableWriter,
     resources: RecordInterner<ResourceRecord>,
     scopes: RecordInterner<ScopeRecord>,
     /// The text ordinal of each resource's service.
     services: Vec<u32>,
-    rows: u32,
+    pub(super) rows: u32,
     min_start: u64,
     max_end: u64,
     parents: ParentResolver,
@@ -116,29 +116,12 @@ impl BlockAssembler {
         (self.counted, self.errors) = (Some(rollup), BlockErrors::new(None));
     }
 
-    /// Records the traces that sampling removed from the blocks that this one replaces.
-    pub(super) fn set_removed_traces(&mut self, removed: RemovedTraces) {
-        self.removed = removed;
-    }
-
-    pub(super) fn set_log_block(&mut self, logs: Option<Vec<u8>>) {
-        self.logs = logs;
-    }
-
-    pub(super) const fn meta(&self) -> &BlockMeta {
-        &self.meta
-    }
-
     pub(super) fn resources(&self) -> impl Iterator<Item = &ResourceRecord> {
         self.resources.entries().iter().map(|entry| &*entry.record)
     }
 
     pub(super) fn last_trace(&self) -> Option<TraceId> {
         self.traces.traces.last().map(|trace| trace.id)
-    }
-
-    pub(super) const fn rows(&self) -> u32 {
-        self.rows
     }
 
     /// The row of the next span. Fails unless `more` spans fit.
@@ -157,11 +140,6 @@ impl BlockAssembler {
             self.services.push(self.traces.texts.intern(service));
         }
         (ordinal, self.scopes.intern(&scope.bytes, &scope.schema_url))
-    }
-
-    /// The page that is being written.
-    pub(super) const fn pages_mut(&mut self) -> &mut PagesWriter {
-        &mut self.pages
     }
 
     /// Appends the trace that `copier` has read, whose resource and scope ordinals are already
@@ -382,68 +360,54 @@ impl BlockAssembler {
         out.bytes.reserve(2 * (postings.len() + columns.len()) + rollup_bytes);
         if let Some(text) = &index.text {
             // The terms are next to the dictionary, because a lookup reads both.
-            out.append_section(SectionKind::TextLists, SectionCodec::Raw, &text.lists)?;
-            out.append_section(SectionKind::TextTerms, SectionCodec::Zstd, &text.terms)?;
+            out.put_raw(SectionKind::TextLists, &text.lists);
+            out.put_compressed(SectionKind::TextTerms, &text.terms)?;
         }
-        out.append_section(SectionKind::Dictionary, SectionCodec::Zstd, &dictionary)?;
+        out.put_compressed(SectionKind::Dictionary, &dictionary)?;
         drop(dictionary);
-        out.append_section(SectionKind::Postings, SectionCodec::Raw, &postings)?;
+        out.put_raw(SectionKind::Postings, &postings);
         drop(postings);
-        out.append_section(SectionKind::Locator, SectionCodec::Raw, &locator)?;
-        out.append_section(SectionKind::Numbers, SectionCodec::Zstd, &numbers)?;
-        out.append_section(SectionKind::Links, SectionCodec::Raw, &links)?;
+        out.put_raw(SectionKind::Locator, &locator);
+        out.put_compressed(SectionKind::Numbers, &numbers)?;
+        out.put_raw(SectionKind::Links, &links);
         let narrow = NarrowColumns::from_pages(&columns, &entries, traces)?;
         out.put_parts(SectionKind::Columns, columns.into());
-        out.append_section(
-            SectionKind::Traces,
-            SectionCodec::Zstd,
-            &self.traces.finish(min_start),
-        )?;
-        out.append_section(SectionKind::Seconds, SectionCodec::Raw, &narrow.seconds)?;
-        out.append_section(SectionKind::RowResources, SectionCodec::Zstd, &narrow.resources)?;
-        out.append_section(SectionKind::QuantizedDurations, SectionCodec::Zstd, &narrow.durations)?;
+        out.put_compressed(SectionKind::Traces, &self.traces.finish(min_start))?;
+        out.put_raw(SectionKind::Seconds, &narrow.seconds);
+        out.put_compressed(SectionKind::RowResources, &narrow.resources)?;
+        out.put_compressed(SectionKind::QuantizedDurations, &narrow.durations)?;
         if let Some(rollup) = rollup {
-            let (kind, codec) = match rollup.options.is_legacy() {
-                true => (SectionKind::Rollup, SectionCodec::Zstd),
-                false => (SectionKind::PartitionedRollup, SectionCodec::Raw),
-            };
-            out.append_section(kind, codec, &rollup.bytes)?;
+            match rollup.options.is_legacy() {
+                true => out.put_compressed(SectionKind::Rollup, &rollup.bytes)?,
+                false => out.put_raw(SectionKind::PartitionedRollup, &rollup.bytes),
+            }
         }
         if !self.removed.is_empty() {
-            out.append_section(
-                SectionKind::Removed,
-                SectionCodec::Raw,
-                &self.removed.into_bytes(),
-            )?;
+            out.put_raw(SectionKind::Removed, &self.removed.into_bytes());
         }
         let mut logs = None;
         if let Some(block) = self.logs {
             logs = Some(Box::new(describe_log_block(&block, out.bytes.len() as u64)?));
             out.put_parts(SectionKind::Logs, block);
         }
-        out.append_section(SectionKind::PageDirectory, SectionCodec::Zstd, &directory)?;
-        out.append_section(
+        out.put_compressed(SectionKind::PageDirectory, &directory)?;
+        out.put_compressed(
             SectionKind::Resources,
-            SectionCodec::Zstd,
             &[put_records(resources.entries()), values].concat(),
         )?;
-        out.append_section(
-            SectionKind::Scopes,
-            SectionCodec::Zstd,
-            &put_records(scopes.entries()),
-        )?;
-        out.append_section(SectionKind::Shapes, SectionCodec::Zstd, &shapes)?;
-        out.append_section(SectionKind::Keys, SectionCodec::Zstd, &put_keys(&index.keys))?;
-        out.append_section(SectionKind::IndexDirectory, SectionCodec::Raw, &index.directory)?;
+        out.put_compressed(SectionKind::Scopes, &put_records(scopes.entries()))?;
+        out.put_compressed(SectionKind::Shapes, &shapes)?;
+        out.put_compressed(SectionKind::Keys, &put_keys(&index.keys))?;
+        out.put_raw(SectionKind::IndexDirectory, &index.directory);
         if let Some(text) = &index.text {
-            out.append_section(SectionKind::TextDirectory, SectionCodec::Raw, &text.directory)?;
+            out.put_raw(SectionKind::TextDirectory, &text.directory);
         }
         let (first, second) = filter.to_bytes();
-        out.append_section(SectionKind::Filter, SectionCodec::Raw, &first)?;
+        out.put_raw(SectionKind::Filter, &first);
         if let Some(second) = second {
-            out.append_section(SectionKind::SecondFilter, SectionCodec::Raw, &second)?;
+            out.put_raw(SectionKind::SecondFilter, &second);
         }
-        out.append_section(SectionKind::SplitIds, SectionCodec::Raw, &split_ids)?;
+        out.put_raw(SectionKind::SplitIds, &split_ids);
         let footer = BlockFooter {
             version: FormatVersion::V3,
             tenant: self.meta.tenant,

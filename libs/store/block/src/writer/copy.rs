@@ -1,7 +1,6 @@
 //! Writes merged traces. Those that lie in a single input page are copied column by column.
 
 use clew_model::TraceId;
-use clew_model::trace::Trace;
 
 use super::{BlockWriter, MergeInputState, TraceFlags};
 use crate::columns::ParentLocation;
@@ -32,10 +31,7 @@ impl BlockWriter {
         match &merged.content {
             MergedSpans::Joined(trace) => self.push_trace(trace, flags),
             MergedSpans::Stored(stored) if self.try_copy_trace(merged.id, stored, flags)? => Ok(()),
-            MergedSpans::Stored(_) => {
-                let trace: Trace = merged.trace()?;
-                self.push_trace(&trace, flags)
-            }
+            MergedSpans::Stored(_) => self.push_trace(&merged.trace()?, flags),
         }
     }
 
@@ -63,10 +59,10 @@ impl BlockWriter {
         let begins = start != 0 && rows.iter().any(|row| row.columns.start_in_trace == 0);
         // Choosing among several roots needs the decoded spans.
         let has_one_root = rows.iter().filter(|row| row.is_root).count() <= 1;
-        if !begins || !has_one_root || !assembler.pages_mut().has_room_for(size) {
+        if !begins || !has_one_root || !assembler.pages.has_room_for(size) {
             return Ok(false);
         }
-        if from.copier.register_shapes(records, assembler.pages_mut(), terms).is_none() {
+        if from.copier.register_shapes(records, &mut assembler.pages, terms).is_none() {
             return Ok(false);
         }
         let (_, input_first_row) = from.copier.trace_position();

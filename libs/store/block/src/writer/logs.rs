@@ -30,13 +30,13 @@ pub fn write_block_with_logs(
         assembler.set_counted(rollup);
     }
     if let Some(logs) = logs.filter(|logs| logs.row_count() > 0) {
-        let (options, meta) = for_log_block(options, assembler.meta());
+        let (options, meta) = for_log_block(options, &assembler.meta);
         let is_detached = |trace: &SpanTableTrace| {
             !tables.iter().any(|spans| spans.table.has_trace(&trace.id, spans.rows_max))
         };
         let rows = [TablePrefix { table: logs, rows_max: logs.row_count() }];
         let nested = BlockAssembler::new(&options, meta, 0)?;
-        assembler.set_log_block(Some(write_tables(&rows, None, &options, nested, &is_detached)?));
+        assembler.logs = Some(write_tables(&rows, None, &options, nested, &is_detached)?);
     }
     write_tables(tables, logs, options, assembler, &|trace| trace.split)
 }
@@ -53,7 +53,7 @@ impl BlockWriter {
         let logs = match &mut self.logs {
             Some(logs) => logs,
             empty => {
-                let (options, meta) = for_log_block(&self.options, self.assembler.meta());
+                let (options, meta) = for_log_block(&self.options, &self.assembler.meta);
                 empty.insert(Box::new(BlockWriter::new(&options, meta, self.seed)?))
             }
         };
@@ -69,16 +69,13 @@ impl BlockWriter {
 }
 
 fn for_log_block(options: &BlockOptions, meta: &BlockMeta) -> (BlockOptions, BlockMeta) {
-    let (tenant, origin) = (meta.tenant.clone(), meta.origin);
-    (
-        BlockOptions { rollup: None, span_sizes: false, ..options.clone() },
-        BlockMeta {
-            tenant,
-            origin,
-            lineage: Vec::new(),
-            compaction_meta: CompactionMeta::default(),
-        },
-    )
+    let meta = BlockMeta {
+        tenant: meta.tenant.clone(),
+        origin: meta.origin,
+        lineage: Vec::new(),
+        compaction_meta: CompactionMeta::default(),
+    };
+    (BlockOptions { rollup: None, span_sizes: false, ..options.clone() }, meta)
 }
 
 pub(super) fn describe_log_block(block: &[u8], offset: u64) -> Result<LogBlockMeta, BlockError> {

@@ -37,30 +37,30 @@ impl SectionBuffer {
         });
     }
 
-    pub(super) fn append_section(
+    pub(super) fn put_raw(&mut self, kind: SectionKind, raw: &[u8]) {
+        self.put(kind, SectionCodec::Raw, raw, raw.len());
+    }
+
+    pub(super) fn put_compressed(
         &mut self,
         kind: SectionKind,
-        codec: SectionCodec,
         raw: &[u8],
     ) -> Result<(), BlockError> {
+        let packed = self.zstd.compress(raw, SECTION_LEVEL)?;
+        self.put(kind, SectionCodec::Zstd, &packed, raw.len());
+        Ok(())
+    }
+
+    fn put(&mut self, kind: SectionKind, codec: SectionCodec, stored: &[u8], raw_length: usize) {
         let start = self.bytes.len() as u64;
-        let packed;
-        let stored = match codec {
-            SectionCodec::Raw => raw,
-            SectionCodec::Zstd => {
-                packed = self.zstd.compress(raw, SECTION_LEVEL)?;
-                &packed
-            }
-        };
         self.bytes.extend_from_slice(stored);
         self.sections.push(SectionEntry {
             kind: kind as u8,
             codec,
             bytes: start..self.bytes.len() as u64,
-            raw_length: raw.len() as u64,
+            raw_length: raw_length as u64,
             crc32c: crc32c::crc32c(stored),
         });
-        Ok(())
     }
 }
 

@@ -7,7 +7,7 @@ use clew_rollup::RollupSelection;
 
 use super::assemble::BlockAssembler;
 use super::parents::PositionedSpan;
-use super::{BlockMeta, BlockOptions, TraceFlags};
+use super::{BlockMeta, BlockOptions, TraceFlags, write_block_with_logs};
 use crate::encoding::codec::to_u32;
 use crate::error::BlockError;
 use crate::index::{DROPPED, MappedTermStore};
@@ -44,9 +44,7 @@ pub fn write_block(
     options: &BlockOptions,
     meta: BlockMeta,
 ) -> Result<Vec<u8>, BlockError> {
-    write_tables(tables, None, options, BlockAssembler::new(options, meta, 0)?, &|trace| {
-        trace.split
-    })
+    write_block_with_logs(tables, None, None, options, meta)
 }
 
 /// Completes a block with the rows of the tables, and marks the traces for which `is_split` holds.
@@ -77,7 +75,7 @@ pub(super) fn write_tables(
         tables.push(TablePrefix { table: &joined, rows_max: u32::MAX });
     }
     let tables = tables.as_slice();
-    assembler.pages_mut().set_tables(tables.iter().map(|part| part.table.terms().term_count()));
+    assembler.pages.set_tables(tables.iter().map(|part| part.table.terms().term_count()));
     let mut mapping = TableRowMapping::new(tables);
     let (mut sources, mut spans) = (Vec::new(), Vec::new());
     for same in fragments.chunk_by(|a, b| a.0 == b.0) {
@@ -128,7 +126,7 @@ fn trace_rows<'a>(
     trace: u32,
 ) -> impl Iterator<Item = TableRowRef<'a>> {
     let part = tables[table];
-    let rows = part.table.trace_rows(trace, part.rows_max);
+    let rows = part.table.rows_of_trace(trace, part.rows_max);
     rows.map(move |at| TableRowRef { table, at, row: &part.table.rows()[at as usize] })
 }
 

@@ -19,7 +19,7 @@ pub(crate) enum SeriesLayout {
 }
 
 impl SeriesLayout {
-    /// Columns need the same feature level as the rules V2.
+    /// Columns were introduced together with the rules V2.
     pub(crate) fn for_rules(rules: CountingRules) -> SeriesLayout {
         if rules >= CountingRules::V2 { SeriesLayout::Columns } else { SeriesLayout::Rows }
     }

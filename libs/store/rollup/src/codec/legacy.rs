@@ -1,5 +1,5 @@
-//! Writes version 3, for clusters in which some nodes cannot read the current format. A block has
-//! one such rollup for all services, with parts for each length of step.
+//! Writes version 3, for rollups that keep the counting rules V0. A block has one such rollup for
+//! all services, with parts for each length of step.
 
 use std::collections::BTreeSet;
 
