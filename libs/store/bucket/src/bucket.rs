@@ -67,7 +67,6 @@ pub struct Bucket {
     hedger: Option<Hedger>,
     /// Runs before every change; without one, all changes are allowed.
     owner: Option<Arc<dyn OwnershipCheck>>,
-    metrics: StorageMetrics,
     /// The clock of a remote store, from its responses.
     time: Option<ServerTime>,
     tasks: TaskSpawner,
@@ -121,14 +120,11 @@ impl Bucket {
 
     pub(crate) fn with_backend(backend: Arc<dyn StorageBackend>, deps: &Deps) -> Bucket {
         let metrics = StorageMetrics::new(&deps.metrics);
-        let (clock, rng) = (deps.clock.clone(), deps.rng.clone());
-        let retrier = Retrier::new(RetryPolicy::default(), clock, rng, metrics.clone());
         Bucket {
             backend,
-            retrier,
+            retrier: Retrier::new(deps.clock.clone(), deps.rng.clone(), metrics),
             hedger: None,
             owner: None,
-            metrics,
             time: None,
             tasks: deps.tasks.clone(),
             probe_id: Arc::default(),
@@ -148,7 +144,7 @@ impl Bucket {
     /// Hedges reads that take longer than `after`.
     #[must_use]
     pub fn with_hedging(mut self, after: Duration) -> Bucket {
-        let hedger = Hedger::new(after, self.retrier.clock.clone(), self.metrics.clone());
+        let hedger = Hedger::new(after, self.retrier.clock.clone(), self.retrier.metrics.clone());
         self.hedger = Some(hedger);
         self
     }
@@ -263,16 +259,13 @@ impl Bucket {
 
     /// Checks that an acknowledged object exists and has the right size.
     async fn verify_upload(&self, key: &str, length: u64) -> Result<PutOutcome, BucketError> {
-        let not_stored = |message: String| BucketError::Unavailable {
-            operation: BucketOperation::Put,
-            key: key.to_owned(),
-            message,
-        };
+        let not_stored =
+            |message: &str| BucketError::unavailable(BucketOperation::Put, key, message);
         match self.head(key).await {
             Ok(size) if size == length => Ok(PutOutcome::Created),
-            Ok(size) => Err(not_stored(format!("it accepted {length} bytes, but stored {size}"))),
+            Ok(size) => Err(not_stored(&format!("it accepted {length} bytes, but stored {size}"))),
             Err(BucketError::NotFound { .. }) => {
-                Err(not_stored("it accepted the object, but did not store it".to_owned()))
+                Err(not_stored("it accepted the object, but did not store it"))
             }
             // A policy may grant only write permission, so the acknowledgement has to do.
             Err(BucketError::Denied { .. }) => Ok(PutOutcome::Created),
@@ -385,11 +378,8 @@ impl Bucket {
 
     /// The reads that [`Bucket::get_ranges`] makes.
     pub fn plan_reads(&self, wanted: &[Range<u64>]) -> Vec<Range<u64>> {
-        let is_local = self.backend.is_local();
-        ranges::coalesce_ranges(
-            if is_local { ranges::LOCAL_GAP_MAX } else { ranges::GAP_MAX },
-            wanted,
-        )
+        let gap_max = if self.is_local() { ranges::LOCAL_GAP_MAX } else { ranges::GAP_MAX };
+        ranges::coalesce_ranges(gap_max, wanted)
     }
 
     async fn get_each(&self, key: &str, reads: &[Range<u64>]) -> Result<Vec<Bytes>, BucketError> {

@@ -261,11 +261,8 @@ impl BucketConfig {
                 return Err(invalid(SCHEMES));
             }
             // `s3:/traces` would be a directory named `s3:`.
-            return match self
-                .url
-                .split_once([':', '/'])
-                .and_then(|(scheme, _)| canonical_scheme(scheme))
-            {
+            let scheme = self.url.split_once([':', '/']).map(|(scheme, _)| scheme);
+            return match scheme.and_then(canonical_scheme) {
                 Some(scheme) if has_malformed_scheme(&self.url) => Err(invalid(&format!(
                     "{scheme}://bucket/prefix, or ./ before the name of a directory"
                 ))),

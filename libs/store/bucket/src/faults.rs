@@ -59,12 +59,9 @@ impl FaultPlan {
 
     fn take_lost_write(&self) -> bool {
         let mut faults = self.faults.lock();
-        let Some(next) = faults.get_mut(&BucketOperation::Put) else { return false };
-        if next.front() != Some(&StorageFault::Forget) {
-            return false;
-        }
-        next.pop_front();
-        true
+        let puts = faults.entry(BucketOperation::Put).or_default();
+        let is_lost = puts.front() == Some(&StorageFault::Forget);
+        is_lost && puts.pop_front().is_some()
     }
 
     fn next(&self, operation: BucketOperation) -> Option<StorageFault> {
@@ -96,25 +93,17 @@ impl FaultyBackend {
         action: impl Future<Output = Result<T, BucketError>>,
     ) -> (Option<StorageFault>, Result<T, BucketError>) {
         let fault = self.plan.next(operation);
-        let failure = || Err(BucketError::unavailable(operation, key, "an injected fault"));
+        let (key, message) = (key.to_owned(), "an injected fault".to_owned());
         let result = match fault {
-            Some(StorageFault::FailBefore) => failure(),
-            Some(StorageFault::FailAfter) => match action.await {
-                Ok(_) => failure(),
-                Err(error) => Err(error),
-            },
-            Some(StorageFault::Throttle) => {
-                let (key, message) = (key.to_owned(), "an injected fault".to_owned());
-                Err(BucketError::Throttled { operation, key, message })
+            Some(StorageFault::FailBefore) => {
+                Err(BucketError::Unavailable { operation, key, message })
             }
-            Some(StorageFault::Deny) => {
-                let (key, message) = (key.to_owned(), "an injected fault".to_owned());
-                Err(BucketError::Denied { operation, key, message })
+            Some(StorageFault::FailAfter) => {
+                action.await.and(Err(BucketError::Unavailable { operation, key, message }))
             }
-            Some(StorageFault::Full) => Err(BucketError::Full {
-                key: key.to_owned(),
-                message: "an injected fault".to_owned(),
-            }),
+            Some(StorageFault::Throttle) => Err(BucketError::Throttled { operation, key, message }),
+            Some(StorageFault::Deny) => Err(BucketError::Denied { operation, key, message }),
+            Some(StorageFault::Full) => Err(BucketError::Full { key, message }),
             Some(StorageFault::Stall(duration)) => {
                 self.clock.sleep(duration).await;
                 action.await

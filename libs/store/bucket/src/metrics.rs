@@ -8,17 +8,9 @@ use prometheus::{HistogramVec, IntCounterVec};
 
 use crate::error::{BucketError, BucketOperation};
 
-/// Attempts by operation and outcome: `ok`, or the kind of the error.
-pub(crate) const REQUESTS: &str = "clew_storage_requests_total";
-/// Bytes written or read, by operation.
-pub(crate) const BYTES: &str = "clew_storage_bytes_total";
-/// How long attempts took, by operation.
-pub(crate) const SECONDS: &str = "clew_storage_request_duration_seconds";
-/// Slow reads, by the outcome of the hedge: `won`, `lost`, or `refused` by the budget.
-pub(crate) const HEDGES: &str = "clew_storage_hedges_total";
-
 #[derive(Debug, Clone)]
 pub(crate) struct StorageMetrics {
+    /// The outcome is `ok`, or the kind of the error.
     requests: IntCounterVec,
     bytes: IntCounterVec,
     seconds: HistogramVec,
@@ -29,22 +21,22 @@ impl StorageMetrics {
     pub(crate) fn new(metrics: &MetricsRegistry) -> StorageMetrics {
         StorageMetrics {
             requests: metrics.counters(
-                REQUESTS,
+                "clew_storage_requests_total",
                 "Requests to the object store, including retries, by operation and outcome.",
                 &["operation", "outcome"],
             ),
             bytes: metrics.counters(
-                BYTES,
+                "clew_storage_bytes_total",
                 "Bytes sent to and received from the object store, by operation.",
                 &["operation"],
             ),
             seconds: metrics.seconds_by(
-                SECONDS,
+                "clew_storage_request_duration_seconds",
                 "Duration of requests to the object store, by operation.",
                 &["operation"],
             ),
             hedges: metrics.counters(
-                HEDGES,
+                "clew_storage_hedges_total",
                 "Slow reads for which a second request was considered, by outcome: won by the \
                  second request, lost, or refused by the limit.",
                 &["outcome"],
@@ -64,12 +56,7 @@ impl StorageMetrics {
         if let Ok(value) = result {
             self.bytes.with_label_values(&[operation.as_str()]).inc_by(measure(value));
         }
-        self.outcome(operation, result.as_ref().map(|_| ()));
-    }
-
-    /// Counts an attempt without a duration.
-    pub(crate) fn outcome(&self, operation: BucketOperation, result: Result<(), &BucketError>) {
-        let outcome = result.map_or_else(|error| error.kind().as_str(), |()| "ok");
+        let outcome = result.as_ref().map_or_else(|error| error.kind().as_str(), |_| "ok");
         self.requests.with_label_values(&[operation.as_str(), outcome]).inc();
     }
 

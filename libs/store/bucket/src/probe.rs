@@ -38,18 +38,18 @@ impl Bucket {
         put.map_err(|error| match error {
             // These say nothing about the store's features.
             BucketError::Denied { .. } | BucketError::Full { .. } => error,
-            error => unsupported_store_error("does not accept objects", error),
+            error => unsupported("does not accept objects")(error),
         })?;
         let range = PART.start as u64..PART.end as u64;
-        let read = self.get_range(&key, range).await;
-        let read = read
-            .map_err(|error| unsupported_store_error("does not return parts of objects", error))?;
+        let read = self
+            .get_range(&key, range)
+            .await
+            .map_err(unsupported("does not return parts of objects"))?;
         if read != body.slice(PART) {
             return Err(refused("returns the wrong part of an object"));
         }
         self.find(prefix, &key).await?;
-        let deleted = self.delete(&key).await;
-        deleted.map_err(|error| unsupported_store_error("does not delete objects", error))
+        self.delete(&key).await.map_err(unsupported("does not delete objects"))
     }
 
     /// Looks for the object in a listing, and deletes stale objects of earlier probes.
@@ -58,18 +58,17 @@ impl Bucket {
             if attempt > 0 {
                 self.pause(LISTING_DELAY).await;
             }
-            let listed: Result<Vec<ListedObject>, BucketError> =
-                self.list(prefix).try_collect().await;
-            let listed =
-                listed.map_err(|error| unsupported_store_error("does not list objects", error))?;
+            let listed: Vec<ListedObject> = self
+                .list(prefix)
+                .try_collect()
+                .await
+                .map_err(unsupported("does not list objects"))?;
             let Some(own) = listed.iter().find(|object| object.key == key) else { continue };
             // Both times are the store's.
             let is_stale =
                 |o: &&ListedObject| o.modified.0.saturating_add(STALE_PROBE_NANOS) < own.modified.0;
             for object in listed.iter().filter(is_stale) {
-                let deleted = self.delete(&object.key).await;
-                deleted
-                    .map_err(|error| unsupported_store_error("does not delete objects", error))?;
+                self.delete(&object.key).await.map_err(unsupported("does not delete objects"))?;
             }
             return Ok(());
         }
@@ -82,8 +81,8 @@ fn refused(what: &str) -> BucketError {
 }
 
 /// Turns a permanent error into a refusal of the store.
-fn unsupported_store_error(what: &str, error: BucketError) -> BucketError {
-    match error {
+fn unsupported(what: &'static str) -> impl Fn(BucketError) -> BucketError {
+    move |error| match error {
         error @ (BucketError::Refused { .. } | BucketError::Task { .. }) => error,
         error if error.is_transient() => error,
         error => refused(&format!("{what}: {error}")),

@@ -4,7 +4,6 @@
 //! only believed if the response of the store, or a second request, confirms it. Otherwise, the
 //! cause may be temporary, or concern the whole bucket.
 
-use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -115,25 +114,22 @@ impl RemoteBackend {
     }
 
     /// For stores that ignore the range if it covers the whole object.
-    async fn read_whole(
-        &self,
-        key: &str,
-        tail: Option<u64>,
-        range: Range<u64>,
-    ) -> Result<ObjectBytes, BucketError> {
-        let result = self.store.get_opts(&self.path(key), GetOptions::default()).await;
-        let result = result.map_err(|error| to_bucket_error(BucketOperation::Get, key, error))?;
+    async fn read_whole(&self, key: &str, extent: ReadRange) -> Result<ObjectBytes, BucketError> {
+        let failed = |error| to_bucket_error(BucketOperation::Get, key, error);
+        let result =
+            self.store.get_opts(&self.path(key), GetOptions::default()).await.map_err(failed)?;
         let size = result.meta.size;
-        let range = tail.map_or(range, |length| size.saturating_sub(length)..size);
+        let range = match extent {
+            ReadRange::Range(range) => range,
+            ReadRange::Tail(length) => size.saturating_sub(length)..size,
+        };
         // If a store never supports ranges, every read would fetch the whole object.
         if range.end.min(size).saturating_sub(range.start) < size / 2 {
             let reason = "the object store answers a request for a part of an object with the whole \
                           object: Clew needs one that reads ranges";
             return Err(BucketError::Refused { reason: reason.to_owned() });
         }
-        let whole = read_body(result)
-            .await
-            .map_err(|error| to_bucket_error(BucketOperation::Get, key, error))?;
+        let whole = read_body(result).await.map_err(failed)?;
         let at = |offset: u64| usize::try_from(offset).unwrap_or(usize::MAX).min(whole.len());
         Ok(ObjectBytes { bytes: whole.slice(at(range.start)..at(range.end)), size })
     }
@@ -197,33 +193,24 @@ impl StorageBackend for RemoteBackend {
     }
 
     async fn read(&self, key: &str, extent: ReadRange) -> Result<ObjectBytes, BucketError> {
-        let part = match &extent {
-            ReadRange::Range(range) => range.clone(),
-            ReadRange::Tail(_) => 0..0,
-        };
-        let (range, tail) = match extent {
-            ReadRange::Range(range) => (GetRange::Bounded(range), None),
-            ReadRange::Tail(length) => (GetRange::Suffix(length), Some(length)),
+        use object_store::Error::{NotImplemented, NotSupported};
+        let failed = |error| to_bucket_error(BucketOperation::Get, key, error);
+        let range = match extent.clone() {
+            ReadRange::Range(range) => GetRange::Bounded(range),
+            ReadRange::Tail(length) => GetRange::Suffix(length),
         };
         let options = GetOptions { range: Some(range), ..GetOptions::default() };
-        let result = match (self.store.get_opts(&self.path(key), options).await, tail) {
-            (Ok(result), _) => result,
-            (
-                Err(
-                    object_store::Error::NotSupported { .. }
-                    | object_store::Error::NotImplemented { .. },
-                ),
-                Some(length),
-            ) => return self.read_tail(key, length).await,
-            (Err(error), _) if ignores_range(&error) => {
-                return self.read_whole(key, tail, part).await;
+        let result = match (self.store.get_opts(&self.path(key), options).await, extent) {
+            (Err(NotSupported { .. } | NotImplemented { .. }), ReadRange::Tail(length)) => {
+                return self.read_tail(key, length).await;
             }
-            (Err(error), _) => return Err(to_bucket_error(BucketOperation::Get, key, error)),
+            (Err(error), extent) if ignores_range(&error) => {
+                return self.read_whole(key, extent).await;
+            }
+            (result, _) => result.map_err(failed)?,
         };
         let size = result.meta.size;
-        let bytes = read_body(result)
-            .await
-            .map_err(|error| to_bucket_error(BucketOperation::Get, key, error))?;
+        let bytes = read_body(result).await.map_err(failed)?;
         Ok(ObjectBytes { bytes, size })
     }
 

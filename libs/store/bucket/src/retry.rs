@@ -68,44 +68,33 @@ pub(crate) struct Retrier {
     pub(crate) outages: Option<Arc<OutageDetector>>,
     pub(crate) write_failures: WriteFailures,
     budget: RetryBudget,
-    metrics: StorageMetrics,
+    pub(crate) metrics: StorageMetrics,
 }
 
 impl Retrier {
-    pub(crate) fn new(
-        policy: RetryPolicy,
-        clock: Clock,
-        rng: Rng,
-        metrics: StorageMetrics,
-    ) -> Retrier {
-        let reads = Arc::new(ReadLimiter::new(clock.clone()));
-        let budget = RetryBudget::new(RETRIES_SAVED_MAX);
+    pub(crate) fn new(clock: Clock, rng: Rng, metrics: StorageMetrics) -> Retrier {
         Retrier {
-            policy,
+            policy: RetryPolicy::default(),
+            reads: Arc::new(ReadLimiter::new(clock.clone())),
             clock,
             rng,
-            reads,
             outages: None,
             write_failures: WriteFailures::default(),
-            budget,
+            budget: RetryBudget::new(RETRIES_SAVED_MAX),
             metrics,
         }
     }
 
     /// Returns the first success of `attempt`, or the last failure. `bytes` is the expected
     /// transfer size, and `measure` gives the actual size of a success.
-    pub(crate) async fn run<T, F, A>(
+    pub(crate) async fn run<T, F: Future<Output = Result<T, BucketError>>>(
         &self,
         operation: BucketOperation,
         key: &str,
         bytes: u64,
         measure: impl Fn(&T) -> u64,
-        attempt: A,
-    ) -> Result<T, BucketError>
-    where
-        A: Fn() -> F,
-        F: Future<Output = Result<T, BucketError>>,
-    {
+        attempt: impl Fn() -> F,
+    ) -> Result<T, BucketError> {
         let attempts = pin!(self.run_attempts(operation, key, bytes, measure, attempt));
         let Some(outages) = &self.outages else { return attempts.await };
         // Boxed, because these futures would enlarge those of all callers.
@@ -119,18 +108,14 @@ impl Retrier {
         Err(BucketError::unavailable(operation, key, reason))
     }
 
-    async fn run_attempts<T, F, A>(
+    async fn run_attempts<T, F: Future<Output = Result<T, BucketError>>>(
         &self,
         operation: BucketOperation,
         key: &str,
         bytes: u64,
         measure: impl Fn(&T) -> u64,
-        attempt: A,
-    ) -> Result<T, BucketError>
-    where
-        A: Fn() -> F,
-        F: Future<Output = Result<T, BucketError>>,
-    {
+        attempt: impl Fn() -> F,
+    ) -> Result<T, BucketError> {
         let started = self.clock.monotonic();
         let deadline = started.saturating_add(self.policy.request_time_max);
         let transfer = Duration::from_secs(bytes / self.policy.bytes_per_second_min.max(1));
@@ -146,11 +131,8 @@ impl Retrier {
             let begun = self.clock.monotonic();
             let limit = limit.min(deadline.saturating_sub(begun));
             let result = self.clock.timeout(limit, attempt()).await.unwrap_or_else(|| {
-                Err(BucketError::unavailable(
-                    operation,
-                    key,
-                    format!("no response within {limit:?}"),
-                ))
+                let message = format!("no response within {limit:?}");
+                Err(BucketError::unavailable(operation, key, message))
             });
             let now = self.clock.monotonic();
             self.metrics.attempt(operation, now.saturating_sub(begun), &result, &measure);

@@ -49,10 +49,17 @@ impl StorageFaultRates {
     };
 }
 
+impl Default for StorageFaultRates {
+    fn default() -> StorageFaultRates {
+        StorageFaultRates::NONE
+    }
+}
+
 /// The objects of all simulated processes. Cheap to clone; clones are the same store.
-#[derive(Clone)]
+#[derive(Clone, Default)]
 pub struct SimulatedStore(Arc<Mutex<SimulatedStoreState>>);
 
+#[derive(Default)]
 struct SimulatedStoreState {
     objects: BTreeMap<String, (Bytes, UnixNanos)>,
     /// The keys of deleted objects.
@@ -73,19 +80,6 @@ enum BucketOverride {
     Unreachable,
     /// Requests go to another store.
     Other(SimulatedStore),
-}
-
-impl Default for SimulatedStore {
-    fn default() -> SimulatedStore {
-        SimulatedStore(Arc::new(Mutex::new(SimulatedStoreState {
-            objects: BTreeMap::new(),
-            deleted: BTreeSet::new(),
-            missed: Vec::new(),
-            created: watch::Sender::default(),
-            fault_rates: StorageFaultRates::NONE,
-            overrides: BTreeMap::new(),
-        })))
-    }
 }
 
 impl SimulatedStore {
