@@ -349,6 +349,30 @@ impl Pipeline {
     pub fn filter(filter: FieldExpr) -> Pipeline {
         Pipeline { stages: vec![PipelineStage::Spanset(SpansetExpr::Filter(filter))] }
     }
+
+    /// The filters of its spanset stages, from left to right.
+    pub fn filters(&self) -> Vec<&FieldExpr> {
+        let mut found = Vec::new();
+        for stage in &self.stages {
+            if let PipelineStage::Spanset(spansets) = stage {
+                spansets.collect_filters(&mut found);
+            }
+        }
+        found
+    }
+}
+
+impl SpansetExpr {
+    fn collect_filters<'a>(&'a self, found: &mut Vec<&'a FieldExpr>) {
+        match self {
+            SpansetExpr::Filter(filter) => found.push(filter),
+            SpansetExpr::Pipeline(pipeline) => found.extend(pipeline.filters()),
+            SpansetExpr::Binary { left, right, .. } => {
+                left.collect_filters(found);
+                right.collect_filters(found);
+            }
+        }
+    }
 }
 
 impl FieldExpr {

@@ -11,7 +11,7 @@
 //! - A phrase is searched in all events and links, whichever one the other conditions are about.
 //! - `!` of something that is not boolean is not true.
 
-use crate::ast::{ArithmeticOp, FieldExpr};
+use crate::ast::FieldExpr;
 use crate::error::EvalError;
 use crate::plan::{Prefilter, ScopedField};
 use crate::value::Static;
@@ -24,7 +24,7 @@ mod highlight;
 mod predicate;
 
 pub use self::any_field::FieldMatch;
-pub use self::choice::EVENT_LINK_PAIRS_MAX;
+pub use self::arithmetic::calculate;
 use self::choice::{
     EventLinkSearch, check_pair_limit, event_positions, link_positions, plan_event_link_search,
 };
@@ -150,13 +150,4 @@ fn preferred_first(
     all: impl Iterator<Item = Option<usize>>,
 ) -> impl Iterator<Item = Option<usize>> {
     preferred.map(Some).into_iter().chain(all)
-}
-
-/// `left op right` with numbers, as in a scalar filter. Nil if an operand is not a number or there
-/// is no result.
-///
-/// # Errors
-/// Integer division by zero, or arithmetic on an array.
-pub fn calculate(op: ArithmeticOp, left: &Static, right: &Static) -> Result<Static, EvalError> {
-    arithmetic::apply(op, left, right)
 }

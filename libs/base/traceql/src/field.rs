@@ -344,6 +344,15 @@ impl FieldRef {
     pub const fn is_parent(&self) -> bool {
         matches!(self, FieldRef::Parent | FieldRef::Attribute { parent: true, .. })
     }
+
+    /// Whether its value depends on other spans of the trace.
+    pub const fn is_trace_level(&self) -> bool {
+        match self {
+            FieldRef::Intrinsic { intrinsic, .. } => intrinsic.is_trace_level(),
+            FieldRef::Attribute { parent, .. } => *parent,
+            FieldRef::AnySpan(_) | FieldRef::Parent => true,
+        }
+    }
 }
 
 /// Characters that end an unquoted attribute name.

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use clew_block::BlockError;
 use clew_model::ErrorKind;
+use clew_model::wire::WireError;
 use clew_runtime::memory_budget::MemoryRefusal;
 use clew_runtime::tasks::TaskError;
 use clew_traceql::{EvalError, ParseError};
@@ -126,7 +127,36 @@ impl QueryError {
         QueryError::BadRequest { field, reason: reason.into() }
     }
 
+    pub(crate) fn damaged(source: &str, error: &WireError) -> QueryError {
+        QueryError::Damaged { source_name: source.into(), reason: error.to_string() }
+    }
+
     pub(crate) fn block(name: &Arc<str>) -> impl Fn(BlockError) -> QueryError + '_ {
         |error| QueryError::Block { source_name: Arc::clone(name), error: Arc::new(error) }
+    }
+}
+
+/// A trace that was merged from several sources belongs to none of them, so errors use this name.
+pub(crate) const GATHERED_TRACES: &str = "gathered traces";
+
+/// Why a query failed on a decoded trace, whose source only the caller knows.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum TraceEvalError {
+    #[error(transparent)]
+    Evaluate(#[from] EvalError),
+    #[error(transparent)]
+    Damaged(#[from] WireError),
+    /// A limit of the query was exceeded.
+    #[error(transparent)]
+    Limit(#[from] QueryError),
+}
+
+impl TraceEvalError {
+    pub(crate) fn in_source(self, source: &str) -> QueryError {
+        match self {
+            TraceEvalError::Evaluate(error) => QueryError::Evaluate(error),
+            TraceEvalError::Damaged(error) => QueryError::damaged(source, &error),
+            TraceEvalError::Limit(error) => error,
+        }
     }
 }

@@ -8,9 +8,9 @@ use clew_model::trace::SpanRecord;
 use clew_model::{Trace, UnixNanos};
 use clew_proto::common::v1::AnyValue;
 use clew_proto::query::v1::SearchRequest;
+use clew_traceql::Intrinsic;
 use clew_traceql::ast::{Pipeline, PipelineStage, QueryBody, SpansetExpr};
 use clew_traceql::eval::{EventLinkCursor, SpanValues};
-use clew_traceql::plan::Intrinsic;
 use clew_traceql::value::Static;
 use clew_traceql::{FieldRef, ParsedQuery};
 use prost::Message as _;
@@ -121,10 +121,7 @@ impl ExportPlan {
         weight: u64,
         room: &mut u64,
     ) -> Result<Option<Vec<ExportedSpan>>, QueryError> {
-        let damaged = |error: clew_model::wire::WireError| QueryError::Damaged {
-            source_name: format!("trace {}", trace.id).into(),
-            reason: error.to_string(),
-        };
+        let damaged = |error| QueryError::damaged(&format!("trace {}", trace.id), &error);
         let (mut evaluated, mut shown) = (Cow::Borrowed(trace), Cow::Borrowed(trace));
         if let Some(carriers) = carriers {
             shown.to_mut().attach_logs(carriers, records_max);

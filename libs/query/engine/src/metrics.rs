@@ -17,7 +17,6 @@ mod cells;
 mod compare;
 mod counted_spans;
 mod counts;
-mod error;
 mod estimate;
 mod evaluator;
 mod exemplars;
@@ -47,7 +46,6 @@ use tokio::sync::Semaphore;
 
 pub(crate) use self::counted_spans::CountedSpanIds;
 use self::counts::SpanAggregates;
-use self::error::MetricsEvalError;
 pub use self::estimate::{MatchedSpans, RollupEstimator};
 pub use self::evaluator::{MetricsEvaluator, SeriesOptions};
 pub(crate) use self::from_rollup::aggregate_block_rollup;
@@ -60,8 +58,8 @@ use self::spans::aggregate_trace;
 pub(crate) use self::stored_values::{MissingValues, StoredColumn};
 use crate::QueryError;
 use crate::engine::{LeafOutcome, QueryEngine, QueryMeter, add_inspected, failures};
+use crate::error::GATHERED_TRACES;
 use crate::memory_size::traces_bytes;
-use crate::search::trace_match::TraceEvalError;
 use crate::source::block::MetricsCacheSlot;
 use crate::source::info::COLUMN_BYTES_PER_SPAN;
 use crate::source::{SpanSource, downsampling_weights};
@@ -314,7 +312,7 @@ impl QueryEngine {
     ) -> Result<PartialMetrics, QueryError> {
         let mut meter = QueryMeter::new(&self.limits, &[]);
         meter.record_decoded(&traces)?;
-        let name = Arc::from("gathered traces");
+        let name = Arc::from(GATHERED_TRACES);
         let weight = |trace: &Trace| weights.get(&trace.id).copied().unwrap_or(1);
         let weights = traces.iter().map(weight).collect();
         let counts = self.aggregate_traces(traces, weights, plan, &name).await?;
@@ -333,20 +331,8 @@ impl QueryEngine {
             let mut counts = SpanAggregates::empty(&plan);
             let weights = weights.into_iter().chain(std::iter::repeat(1));
             for (trace, weight) in traces.iter().zip(weights) {
-                aggregate_trace(trace, weight, &plan, &mut counts).map_err(
-                    |error| match error {
-                        MetricsEvalError::Query(error) => error,
-                        MetricsEvalError::Evaluate(TraceEvalError::Evaluate(error)) => {
-                            QueryError::Evaluate(error)
-                        }
-                        MetricsEvalError::Evaluate(TraceEvalError::Damaged(error)) => {
-                            QueryError::Damaged {
-                                source_name: Arc::clone(&source),
-                                reason: error.to_string(),
-                            }
-                        }
-                    },
-                )?;
+                aggregate_trace(trace, weight, &plan, &mut counts)
+                    .map_err(|error| error.in_source(&source))?;
             }
             Ok(counts)
         };

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use clew_model::{TimeRange, TraceId};
 use clew_proto::query::v1::SearchRequest;
-use clew_traceql::ast::{self, PipelineStage, Query, QueryBody, SpansetExpr};
+use clew_traceql::ast::{self, PipelineStage, Query, QueryBody};
 use clew_traceql::eval::{EventLinkCursor, Highlighter, SpanValues};
 use clew_traceql::plan::{Intrinsic, Prefilter, ScopedField, ValuePredicate};
 use clew_traceql::{CompareOp, FieldExpr, FieldRef, ParsedQuery, Static, referenced_fields};
@@ -27,7 +27,7 @@ use crate::projection::Projection;
 use crate::search::order::{SearchPage, SortField};
 use crate::search::value_budget::ValueBudget;
 use crate::select::candidates::TraceSelection;
-use crate::split::split_set::{SplitSet, decode_ids};
+use crate::split::split_set::SplitSet;
 use crate::{LogPlan, QueryError};
 
 /// Decides whether a whole, merged trace matches.
@@ -88,7 +88,7 @@ impl SearchPlan {
     /// # Errors
     /// [`QueryError`] if the request is invalid or not supported.
     pub fn new(query: &ParsedQuery, request: &SearchRequest) -> Result<SearchPlan, QueryError> {
-        let split: SplitSet = decode_ids(&request.split_ids)?.into_iter().collect();
+        let split = SplitSet::decode(&request.split_ids)?;
         let limit = usize::try_from(request.limit).unwrap_or(usize::MAX);
         if limit == 0 {
             return Err(QueryError::bad_request("limit", "must be greater than zero"));
@@ -340,7 +340,7 @@ impl CompiledSearch {
             return Err(QueryError::bad_request("q", message));
         };
         let shown = shown_fields(query, pipeline);
-        let highlighter = Highlighter::new(collect_filters(pipeline));
+        let highlighter = Highlighter::new(pipeline.filters());
         let is_local = as_single_filter(pipeline).is_some_and(is_local_filter);
         let pipeline = Arc::new(CompiledPipeline::new(pipeline));
         let selection = TraceSelection {
@@ -371,7 +371,7 @@ fn is_span_level(field: &FieldRef) -> bool {
 
 fn shown_fields(query: &Query, pipeline: &ast::Pipeline) -> Vec<ProjectedField> {
     let mut absent = Vec::new();
-    for filter in collect_filters(pipeline) {
+    for filter in pipeline.filters() {
         nil_compared_fields(filter, &mut absent);
     }
     let is_selected = |field: &FieldRef| {
@@ -402,25 +402,4 @@ fn nil_compared_fields<'a>(filter: &'a FieldExpr, absent: &mut Vec<&'a FieldRef>
         }
         _ => {}
     }
-}
-
-/// All filters of a pipeline.
-fn collect_filters(pipeline: &ast::Pipeline) -> Vec<&FieldExpr> {
-    fn collect_spanset_filters<'a>(spansets: &'a SpansetExpr, found: &mut Vec<&'a FieldExpr>) {
-        match spansets {
-            SpansetExpr::Filter(filter) => found.push(filter),
-            SpansetExpr::Pipeline(pipeline) => found.extend(collect_filters(pipeline)),
-            SpansetExpr::Binary { left, right, .. } => {
-                collect_spanset_filters(left, found);
-                collect_spanset_filters(right, found);
-            }
-        }
-    }
-    let mut found = Vec::new();
-    for stage in &pipeline.stages {
-        if let PipelineStage::Spanset(spansets) = stage {
-            collect_spanset_filters(spansets, &mut found);
-        }
-    }
-    found
 }

@@ -37,6 +37,7 @@ pub use self::spans::{count_trace, count_trace_with_logs};
 pub use self::sum::RollupSum;
 use crate::QueryError;
 use crate::engine::{LeafOutcome, QueryEngine, QueryMeter, add_inspected, failures};
+use crate::error::GATHERED_TRACES;
 use crate::memory_size::traces_bytes;
 use crate::source::SpanSource;
 use crate::source::info::COLUMN_BYTES_PER_SPAN;
@@ -249,7 +250,7 @@ impl QueryEngine {
     ) -> Result<PartialRollup, QueryError> {
         let mut meter = QueryMeter::new(&self.limits, &[]);
         meter.record_decoded(&traces)?;
-        let rollup = self.count_decoded(traces, logs, plan, &Arc::from("gathered traces")).await?;
+        let rollup = self.count_decoded(traces, logs, plan, GATHERED_TRACES).await?;
         Ok(PartialRollup { rollup, inspected: meter.finish(), ..PartialRollup::default() })
     }
 
@@ -258,14 +259,11 @@ impl QueryEngine {
         traces: Vec<Trace>,
         logs: Arc<[Trace]>,
         plan: &RollupPlan,
-        source: &Arc<str>,
+        source: &str,
     ) -> Result<Rollup, QueryError> {
         let plan = plan.clone();
         let counted = self.tasks.compute(move || count_traces(&traces, &logs, &plan)).await?;
-        counted.map_err(|error| QueryError::Damaged {
-            source_name: Arc::clone(source),
-            reason: error.to_string(),
-        })
+        counted.map_err(|error| QueryError::damaged(source, &error))
     }
 }
 

@@ -29,11 +29,12 @@ use clew_proto::query::v1::{FoundTrace, SearchResponse};
 use self::deadline::SearchDeadline;
 use self::leaf_search::LeafSearch;
 use self::order::{SortOrder, TraceRank};
-use self::trace_match::{TraceEvalError, evaluate_trace};
+use self::trace_match::evaluate_trace;
 use self::value_budget::within_value_budget;
 use self::waves::open_ahead;
 use crate::QueryError;
 use crate::engine::{LeafOutcome, QueryEngine};
+use crate::error::GATHERED_TRACES;
 use crate::plan::SearchPlan;
 use crate::source::SpanSource;
 
@@ -122,8 +123,8 @@ pub fn search_traces(traces: &[Trace], plan: &SearchPlan) -> Result<SearchRespon
         inspected.traces += 1;
         inspected.spans += trace.spans.len() as u64;
         inspected.bytes += crate::engine::trace_bytes(trace);
-        let found = evaluate_trace(trace, plan)
-            .map_err(|error| to_query_error(error, &gathered_source_name()))?;
+        let found =
+            evaluate_trace(trace, plan).map_err(|error| error.in_source(GATHERED_TRACES))?;
         if let Some(found) = found {
             insert_ranked(&mut ranked, trace.id, found, plan);
         }
@@ -137,24 +138,10 @@ pub fn search_traces(traces: &[Trace], plan: &SearchPlan) -> Result<SearchRespon
 pub(crate) fn evaluate_traces(
     traces: &[Trace],
     plan: &SearchPlan,
-    source: &Arc<str>,
+    source: &str,
 ) -> Result<Vec<FoundTrace>, QueryError> {
     let evaluated = traces.iter().map(|trace| evaluate_trace(trace, plan).transpose());
-    evaluated.flatten().collect::<Result<_, _>>().map_err(|error| to_query_error(error, source))
-}
-
-/// A trace that was merged from several sources belongs to none of them, so errors use this name.
-fn gathered_source_name() -> Arc<str> {
-    Arc::from("gathered traces")
-}
-
-fn to_query_error(error: TraceEvalError, source: &Arc<str>) -> QueryError {
-    match error {
-        TraceEvalError::Evaluate(error) => QueryError::Evaluate(error),
-        TraceEvalError::Damaged(error) => {
-            QueryError::Damaged { source_name: Arc::clone(source), reason: error.to_string() }
-        }
-    }
+    evaluated.flatten().collect::<Result<_, _>>().map_err(|error| error.in_source(source))
 }
 
 /// Inserts an entry, and keeps those that are on the page of the plan.

@@ -33,12 +33,12 @@ use self::values::TagValueSet;
 pub use self::values::merge_tag_values;
 use crate::QueryError;
 use crate::engine::{LeafOutcome, QueryEngine, QueryMeter, failures};
+use crate::error::{GATHERED_TRACES, TraceEvalError};
 use crate::eval::trace_view::{TraceView, span_values};
 use crate::memory_size::decoded_bytes;
-use crate::search::trace_match::TraceEvalError;
 use crate::select::candidate_trace::CandidateTrace;
 use crate::source::SpanSource;
-use crate::split::split_set::{SplitSet, decode_ids, encode_ids};
+use crate::split::split_set::{SplitSet, encode_ids};
 
 impl QueryEngine {
     /// The names of the attributes on the sources' spans.
@@ -51,7 +51,7 @@ impl QueryEngine {
         request: &TagNamesRequest,
     ) -> Result<LeafOutcome<TagNamesResponse>, QueryError> {
         let names = self.names(request)?;
-        let split = decode_split_set(&request.split_ids)?;
+        let split = SplitSet::decode(&request.split_ids)?;
         let restriction = names_restriction(request, split);
         let collected = self.collect(sources, &restriction, names).await?;
         Ok(collected.map(|CollectedTags { set, split, inspected }| TagNamesResponse {
@@ -128,7 +128,7 @@ impl QueryEngine {
     ) -> Result<LeafOutcome<TagValuesResponse>, QueryError> {
         let field = TagField::parse(&request.tag)?;
         let restriction =
-            values_restriction(request, &field, decode_split_set(&request.split_ids)?);
+            values_restriction(request, &field, SplitSet::decode(&request.split_ids)?);
         let values =
             TagValueSet::new(Some(field.clone()), request.limit, request.bytes_max, &self.limits);
         if !field.has_values() {
@@ -179,14 +179,7 @@ impl QueryEngine {
             }
             Ok::<C, TraceEvalError>(set)
         });
-        match set.await? {
-            Ok(set) => Ok((set, meter.finish())),
-            Err(TraceEvalError::Evaluate(error)) => Err(QueryError::Evaluate(error)),
-            Err(TraceEvalError::Damaged(error)) => Err(QueryError::Damaged {
-                source_name: Arc::from("gathered traces"),
-                reason: error.to_string(),
-            }),
-        }
+        Ok((set.await?.map_err(|error| error.in_source(GATHERED_TRACES))?, meter.finish()))
     }
 
     /// Collects from every source in the time range: from its index if that is sufficient, or else
@@ -244,10 +237,6 @@ struct CollectedTags<C> {
     set: C,
     split: SplitSet,
     inspected: Inspected,
-}
-
-fn decode_split_set(ids: &[u8]) -> Result<SplitSet, QueryError> {
-    Ok(decode_ids(ids)?.into_iter().collect())
 }
 
 fn names_restriction(request: &TagNamesRequest, split: SplitSet) -> TagRestriction {
@@ -320,20 +309,11 @@ impl MatchingSpanScan<'_> {
             };
             meter.record_decoded(&traces)?;
             let selector = self.filter.selector.clone();
-            let collected = self.engine.tasks.compute(move || {
-                let done = collect_matching(&traces, &selector, &mut set);
-                (set, done)
-            });
-            let (back, done) = collected.await?;
-            set = back;
-            match done {
-                Ok(()) => {}
-                Err(TraceEvalError::Evaluate(error)) => return Err(QueryError::Evaluate(error)),
-                Err(TraceEvalError::Damaged(error)) => {
-                    let source_name = Arc::clone(&self.source.info().name);
-                    return Ok(Err(QueryError::Damaged { source_name, reason: error.to_string() }));
-                }
-            }
+            let collect = move || collect_matching(&traces, &selector, &mut set).map(|()| set);
+            set = match self.engine.tasks.compute(collect).await? {
+                Ok(set) => set,
+                Err(error) => return Ok(Err(error.in_source(&self.source.info().name))),
+            };
         }
         Ok(Ok(set))
     }

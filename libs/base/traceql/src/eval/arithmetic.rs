@@ -8,8 +8,11 @@ use crate::ast::ArithmeticOp;
 use crate::error::EvalError;
 use crate::value::Static;
 
-/// `left op right`; nil if an operand is not a number.
-pub(crate) fn apply(op: ArithmeticOp, left: &Static, right: &Static) -> Result<Static, EvalError> {
+/// `left op right` with numbers. Nil if an operand is not a number or there is no result.
+///
+/// # Errors
+/// Integer division by zero, or arithmetic on an array.
+pub fn calculate(op: ArithmeticOp, left: &Static, right: &Static) -> Result<Static, EvalError> {
     match (left, right) {
         (Static::Array(_), _) | (_, Static::Array(_)) => Err(EvalError::ArrayArithmetic),
         (Static::Int(left), Static::Int(right)) => apply_to_integers(op, *left, *right),
@@ -110,7 +113,7 @@ mod tests {
     use super::*;
 
     fn int(op: ArithmeticOp, left: i64, right: i64) -> Static {
-        apply(op, &Static::Int(left), &Static::Int(right)).unwrap()
+        calculate(op, &Static::Int(left), &Static::Int(right)).unwrap()
     }
 
     #[test]
@@ -132,28 +135,31 @@ mod tests {
     #[test]
     fn division_by_zero() {
         for op in [ArithmeticOp::Div, ArithmeticOp::Rem] {
-            assert_eq!(apply(op, &Static::Int(1), &Static::Int(0)), Err(EvalError::DivisionByZero));
+            assert_eq!(
+                calculate(op, &Static::Int(1), &Static::Int(0)),
+                Err(EvalError::DivisionByZero)
+            );
             for zero in [Static::Float(0.0), Static::Int(0), Static::Duration(0)] {
-                assert_eq!(apply(op, &Static::Float(1.0), &zero), Ok(Static::Nil));
+                assert_eq!(calculate(op, &Static::Float(1.0), &zero), Ok(Static::Nil));
             }
-            assert_eq!(apply(op, &Static::Duration(1), &Static::Int(0)), Ok(Static::Nil));
+            assert_eq!(calculate(op, &Static::Duration(1), &Static::Int(0)), Ok(Static::Nil));
         }
     }
 
     #[test]
     fn durations_keep_their_unit_except_in_ratios() {
         let second = Static::Duration(1_000_000_000);
-        let apply = |op, left: &Static, right: &Static| apply(op, left, right).unwrap();
+        let calculate = |op, left: &Static, right: &Static| calculate(op, left, right).unwrap();
         assert_eq!(
-            apply(ArithmeticOp::Mul, &second, &Static::Int(2)),
+            calculate(ArithmeticOp::Mul, &second, &Static::Int(2)),
             Static::Duration(2_000_000_000)
         );
         assert_eq!(
-            apply(ArithmeticOp::Div, &Static::Duration(500_000_000), &second),
+            calculate(ArithmeticOp::Div, &Static::Duration(500_000_000), &second),
             Static::Float(0.5)
         );
         assert_eq!(
-            apply(ArithmeticOp::Add, &second, &Static::Float(0.5)),
+            calculate(ArithmeticOp::Add, &second, &Static::Float(0.5)),
             Static::Float(1_000_000_000.5)
         );
     }
@@ -161,12 +167,12 @@ mod tests {
     #[test]
     fn non_numbers_give_nil_and_arrays_are_errors() {
         assert_eq!(
-            apply(ArithmeticOp::Add, &Static::string("1"), &Static::Int(1)),
+            calculate(ArithmeticOp::Add, &Static::string("1"), &Static::Int(1)),
             Ok(Static::Nil)
         );
-        assert_eq!(apply(ArithmeticOp::Add, &Static::Nil, &Static::Int(1)), Ok(Static::Nil));
+        assert_eq!(calculate(ArithmeticOp::Add, &Static::Nil, &Static::Int(1)), Ok(Static::Nil));
         assert_eq!(
-            apply(ArithmeticOp::Add, &Static::Array(vec![]), &Static::Nil),
+            calculate(ArithmeticOp::Add, &Static::Array(vec![]), &Static::Nil),
             Err(EvalError::ArrayArithmetic)
         );
         assert_eq!(negate(&Static::Int(i64::MIN)), Ok(Static::Int(i64::MAX)));

@@ -5,7 +5,7 @@ use crate::error::EvalError;
 use crate::plan::ScopedField;
 
 /// The maximum number of pairs of an event and a link that are tried on one span.
-pub const EVENT_LINK_PAIRS_MAX: usize = 1 << 20;
+const EVENT_LINK_PAIRS_MAX: usize = 1 << 20;
 
 /// How to look for the event and link of a filter.
 #[derive(Debug, Clone)]

@@ -76,10 +76,12 @@ pub(crate) fn compile_value(expr: &FieldExpr) -> ValueExpr {
         FieldExpr::Arithmetic { op, left, right } => {
             match (compile_value(left), compile_value(right)) {
                 (ValueExpr::Literal(left), ValueExpr::Literal(right)) => {
-                    fold_constant(arithmetic::apply(*op, &left, &right), || ValueExpr::Arithmetic {
-                        op: *op,
-                        left: Box::new(ValueExpr::Literal(left.clone())),
-                        right: Box::new(ValueExpr::Literal(right.clone())),
+                    fold_constant(arithmetic::calculate(*op, &left, &right), || {
+                        ValueExpr::Arithmetic {
+                            op: *op,
+                            left: Box::new(ValueExpr::Literal(left.clone())),
+                            right: Box::new(ValueExpr::Literal(right.clone())),
+                        }
                     })
                 }
                 (left, right) => {

@@ -242,7 +242,7 @@ impl ValueExpr {
             ValueExpr::Negate(inner) => arithmetic::negate(&inner.get(span, cursor)?),
             ValueExpr::Arithmetic { op, left, right } => {
                 let left = left.get(span, cursor)?;
-                arithmetic::apply(*op, &left, &right.get(span, cursor)?)
+                arithmetic::calculate(*op, &left, &right.get(span, cursor)?)
             }
             ValueExpr::Bool(node) => node.holds(span, cursor).map(Static::Bool),
         }

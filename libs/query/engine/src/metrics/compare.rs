@@ -32,7 +32,7 @@ pub(super) use self::pending::PendingComparisons;
 pub(super) use self::rows::compare_rows;
 use self::selection::CompareSelection;
 use super::accumulator::SeriesAccumulator;
-use super::error::MetricsEvalError;
+use crate::error::TraceEvalError;
 use crate::eval::trace_view::{SpanRef, to_static};
 
 /// Number of values that are kept per attribute until all partial results are merged.
@@ -104,7 +104,7 @@ pub(super) fn compare_span(
     selected: &CompareSelection,
     step: u32,
     accumulator: &mut SeriesAccumulator,
-) -> Result<(), MetricsEvalError> {
+) -> Result<(), TraceEvalError> {
     let start = span.period().start;
     let inside = selected.window.is_none_or(|(from, to)| (from..=to).contains(&start));
     let is_selected = inside && selected.filter.matches(span)?;
@@ -139,15 +139,12 @@ pub(super) fn compare_span(
     }
     for (LabelValue(attribute), values) in attributes {
         if values.iter().any(|value| is_too_long(&(&value.0).into())) {
-            let marked = accumulator.add_counts(&overflow_group(&attribute), &[(0, 1)]);
-            marked.map_err(MetricsEvalError::Query)?;
+            accumulator.add_counts(&overflow_group(&attribute), &[(0, 1)])?;
         }
         let countable =
             values.into_iter().map(|value| value.0).filter(|value| is_countable(&value.into()));
         for value in std::iter::once(Static::Nil).chain(countable) {
-            let counted =
-                accumulator.add(&value_group(&attribute, value, is_selected), step, 0.0, 1);
-            counted.map_err(MetricsEvalError::Query)?;
+            accumulator.add(&value_group(&attribute, value, is_selected), step, 0.0, 1)?;
         }
     }
     Ok(())

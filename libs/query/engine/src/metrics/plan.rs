@@ -144,8 +144,11 @@ impl MetricsPlan {
         });
         let single_filter = as_single_filter(&query.pipeline);
         let mut fields = query.by.iter().chain(query.function.field());
-        let filtered_alone = single_filter.is_some_and(is_local_filter)
-            && compare_filter(&query.function).all(is_local_filter);
+        let selects_alone = match &query.function {
+            MetricsFunction::Compare { selection, .. } => is_local_filter(selection),
+            _ => true,
+        };
+        let filtered_alone = selects_alone && single_filter.is_some_and(is_local_filter);
         let rollup_filter =
             single_filter.filter(|_| !request.as_stored && !request.by_end).map(RollupFilter::new);
         let timeless = MetricsRequest {
@@ -162,7 +165,7 @@ impl MetricsPlan {
         let compiled = Arc::new(CompiledMetricsQuery {
             projection,
             reads_outside_steps: single_filter.is_none() && !request.split_by_result,
-            local: filtered_alone && fields.all(is_span_level),
+            local: filtered_alone && !fields.any(FieldRef::is_trace_level),
             by: query.by.iter().map(MetricsField::new).collect(),
             measured: query.function.field().map(MetricsField::new),
             bounds: SeriesLimits {
@@ -523,23 +526,6 @@ pub(super) fn is_duration(field: &FieldRef) -> bool {
     )
 }
 
-/// The selection of `compare()`, if it is one.
-fn compare_filter(function: &MetricsFunction) -> impl Iterator<Item = &FieldExpr> {
-    match function {
-        MetricsFunction::Compare { selection, .. } => Some(selection).into_iter(),
-        _ => None.into_iter(),
-    }
-}
-
-/// Whether the value of the field depends only on the span itself.
-fn is_span_level(field: &FieldRef) -> bool {
-    match field {
-        FieldRef::Attribute { parent, .. } => !parent,
-        FieldRef::Intrinsic { intrinsic, .. } => !intrinsic.is_trace_level(),
-        FieldRef::AnySpan(_) | FieldRef::Parent => false,
-    }
-}
-
 /// Whether a filter can be evaluated on a span without the rest of its trace. That includes the
 /// root test, because a root has no parent ID.
 pub(crate) fn is_local_filter(filter: &FieldExpr) -> bool {
@@ -547,7 +533,7 @@ pub(crate) fn is_local_filter(filter: &FieldExpr) -> bool {
         _ if filter.is_root_test() => true,
         FieldExpr::Not(inner) => is_local_filter(inner),
         FieldExpr::And(terms) | FieldExpr::Or(terms) => terms.iter().all(is_local_filter),
-        other => other.fields().iter().all(is_span_level),
+        other => !other.fields().iter().any(FieldRef::is_trace_level),
     }
 }
 

@@ -9,10 +9,10 @@ use clew_traceql::value::Static;
 use super::bucket::histogram_bucket;
 use super::compare::compare_span;
 use super::counts::SpanAggregates;
-use super::error::MetricsEvalError;
 use super::exemplars::ExemplarCandidate;
 use super::plan::MetricsPlan;
 use crate::columns::as_f64;
+use crate::error::TraceEvalError;
 use crate::eval::pipeline::{DecodedTraceSpans, union_spans};
 use crate::eval::trace_view::{TraceView, span_values};
 
@@ -22,7 +22,7 @@ pub(super) fn aggregate_trace(
     weight: u64,
     plan: &MetricsPlan,
     counts: &mut SpanAggregates,
-) -> Result<(), MetricsEvalError> {
+) -> Result<(), TraceEvalError> {
     let view = TraceView::new(trace)?;
     let pipeline = plan.pipeline();
     let spans = union_spans(&pipeline.run(&DecodedTraceSpans::new(pipeline, &view))?);
@@ -53,7 +53,7 @@ pub(super) fn aggregate_trace(
             group.push(LabelValue(Static::Float(histogram_bucket(value))));
         }
         let weight = plan.span_weight(&span, weight);
-        counts.accumulator.add(&group, step, value, weight).map_err(MetricsEvalError::Query)?;
+        counts.accumulator.add(&group, step, value, weight)?;
         if plan.exemplars() > 0 {
             let exemplar = ExemplarCandidate {
                 trace: trace.id,

@@ -10,23 +10,8 @@ use super::value_selectors::needs_rare_value;
 pub fn may_look_for_id(query: &ParsedQuery) -> bool {
     matches!(
         query.tree().map(|query| &query.body),
-        Ok(QueryBody::Search(pipeline)) if pipeline_has_id(pipeline)
+        Ok(QueryBody::Search(pipeline)) if pipeline.filters().into_iter().any(filter_has_id)
     )
-}
-
-fn pipeline_has_id(pipeline: &Pipeline) -> bool {
-    let has_id = |stage: &PipelineStage| matches!(stage, PipelineStage::Spanset(spansets) if spansets_have_id(spansets));
-    pipeline.stages.iter().any(has_id)
-}
-
-fn spansets_have_id(spansets: &SpansetExpr) -> bool {
-    match spansets {
-        SpansetExpr::Filter(filter) => filter_has_id(filter),
-        SpansetExpr::Pipeline(pipeline) => pipeline_has_id(pipeline),
-        SpansetExpr::Binary { left, right, .. } => {
-            spansets_have_id(left) || spansets_have_id(right)
-        }
-    }
 }
 
 fn filter_has_id(filter: &FieldExpr) -> bool {

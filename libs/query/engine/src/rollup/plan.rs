@@ -13,7 +13,7 @@ use clew_rollup::{
 use crate::error::QueryError;
 use crate::logs::LogPlan;
 use crate::source::info::COLUMN_BYTES_PER_SPAN;
-use crate::split::split_set::{SplitSet, decode_ids, encode_ids};
+use crate::split::split_set::{SplitSet, encode_ids};
 
 #[derive(Debug, Clone)]
 pub struct RollupPlan {
@@ -77,7 +77,7 @@ impl RollupPlan {
         let decoded = selection.decode_detail(&request.detail);
         decoded.map_err(|error| QueryError::bad_request("detail", error.reason()))?;
         let options = decode_rollup_options(&request.options)?;
-        let split = decode_ids(&request.split_ids)?.into_iter().collect();
+        let split = SplitSet::decode(&request.split_ids)?;
         Ok(RollupPlan { selection, options, split })
     }
 

@@ -8,12 +8,13 @@ use clew_proto::common::v1::any_value::Value;
 use clew_proto::common::v1::{AnyValue, KeyValue};
 use clew_proto::query::v1::{FoundTrace, SearchResponse};
 use clew_proto::tempopb::{ServiceStats, ServiceStatsEntry, Span, SpanSet, TraceSearchMetadata};
+use clew_traceql::FieldRef;
 use clew_traceql::eval::{EventLinkCursor, SpanValues};
 use clew_traceql::plan::{AttributeScope, Intrinsic};
 use clew_traceql::value::Static;
-use clew_traceql::{EvalError, FieldRef};
 
 use super::highlight::add_highlights;
+use crate::error::TraceEvalError;
 use crate::eval::pipeline::{DecodedTraceSpans, Spanset};
 use crate::eval::trace_view::{SpanRef, TraceView, any_value_message, span_values};
 use crate::memory_size::measure_found_trace;
@@ -21,16 +22,6 @@ use crate::plan::{ProjectedField, SearchPlan, TraceMatcher};
 
 /// The Tempo API shows this as the service of a trace whose root has not arrived.
 const NO_ROOT: &str = "<root span not yet received>";
-
-/// Why a trace could not be evaluated.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum TraceEvalError {
-    /// The query cannot be evaluated on the data.
-    #[error(transparent)]
-    Evaluate(#[from] EvalError),
-    #[error(transparent)]
-    Damaged(#[from] clew_model::wire::WireError),
-}
 
 /// The spans of a trace that may match a filter.
 pub(crate) struct CandidateSpans {

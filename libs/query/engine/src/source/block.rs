@@ -2,7 +2,6 @@
 //! verified once is shared through the cache in memory and, if there is one, the cache on disk.
 
 mod cache;
-mod cached_values;
 mod candidate_spans;
 mod counted_spans;
 mod disk_cache;
@@ -30,7 +29,6 @@ mod shown_rows;
 mod span_trees;
 mod stored_values;
 mod verified;
-mod verified_rows;
 
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
@@ -47,11 +45,12 @@ use clew_traceql::plan::{AttributeScope, ScopedField};
 use clew_traceql::value::Static;
 
 pub use self::cache::BlockCache;
-use self::cache::{BlockCacheEntry, CachedPart, CachedPartKind};
+use self::cache::CachedPartKind;
 pub use self::disk_cache::{DiskCache, DiskCacheOptions};
 pub(crate) use self::metrics_cache::MetricsCacheSlot;
 pub use self::reader::{BlockLocation, BlockReader, BlockSource};
-use self::verified::{VerifiedIndex, VerifiedRowsCache};
+use self::rows::BlockIndex;
+use self::verified::VerifiedRowsCache;
 use super::info::SourceInfo;
 use crate::metrics::{MetricsPlan, SourceMetrics, StoredColumn, aggregate_source};
 use crate::plan::SearchPlan;
@@ -118,7 +117,7 @@ impl SpanSource for BlockSource {
         let verified = self.verify_conditions(&index, selection, selection.limit).await?;
         let (selection, deleted) = (Arc::clone(selection), Arc::clone(&self.block.deleted));
         let chosen = move |index: &BlockSearcher| {
-            select(&VerifiedIndex::new(index, &verified, &deleted), &selection)
+            select(&BlockIndex::verified(index, &verified, &deleted), &selection)
         };
         self.look_up(&index, chosen).await
     }
@@ -144,7 +143,7 @@ impl SpanSource for BlockSource {
             let (plan, deleted) = (plan.clone(), Arc::clone(&self.block.deleted));
             let (verified, counted_spans) = (Arc::clone(&verified), counted_spans.clone());
             self.look_up(&index, move |index: &BlockSearcher| {
-                let index = VerifiedIndex::new(index, &verified, &deleted);
+                let index = BlockIndex::verified(index, &verified, &deleted);
                 aggregate_source(&index, &plan, counted_spans.clone(), stored.as_deref())
             })
         };
@@ -170,7 +169,7 @@ impl SpanSource for BlockSource {
         let (plan, deleted) = (plan.clone(), Arc::clone(&self.block.deleted));
         let counted = move |index: &BlockSearcher| {
             let mut counted = roll_up(
-                &VerifiedIndex::new(index, &VerifiedRowsCache::default(), &deleted),
+                &BlockIndex::verified(index, &VerifiedRowsCache::default(), &deleted),
                 &plan,
             )?;
             counted.rollup.add_usage(usage.clone());
@@ -256,13 +255,9 @@ impl SpanSource for BlockSource {
             let names =
                 self.look_up(&self.borrow_index().await?, |index| index.tag_names(None)).await?;
             let bytes = names.iter().map(|name| size_of_val(name) + name.name.len()).sum();
-            Ok(BlockCacheEntry { cached: CachedPart::TagNames(names.into()), bytes })
+            Ok((names.into_boxed_slice(), bytes))
         };
-        let CachedPart::TagNames(names) =
-            Box::pin(self.get_or_load_part(CachedPartKind::TagNames, read)).await?
-        else {
-            return Err(self.wrong_part_error());
-        };
+        let names = self.get_or_load_part(CachedPartKind::TagNames, read).await?;
         let of_scope = names.iter().filter(|name| scope.is_none_or(|scope| name.scope == scope));
         Ok(of_scope.map(|name| (name.scope, Arc::clone(&name.name))).collect())
     }
@@ -278,7 +273,7 @@ impl SpanSource for BlockSource {
         let values = move |index: &BlockSearcher| {
             let rows = match &within {
                 None => None,
-                Some(selection) => match exact_rows(index, selection)? {
+                Some(selection) => match exact_rows(&BlockIndex::stored(index), selection)? {
                     None => return Ok(None),
                     rows => rows,
                 },
@@ -306,7 +301,7 @@ impl SpanSource for BlockSource {
 
 impl BlockSource {
     pub(crate) fn is_open(&self) -> bool {
-        self.cached(CachedPartKind::Block).is_some()
+        self.is_cached(CachedPartKind::Block)
     }
 
     /// Reads what [selecting](SpanSource::select) traces begins with. This is only an optimization.

@@ -33,7 +33,7 @@ impl QueryEngine {
         let mut failed = BTreeMap::new();
         let (selections, continue_after) = match &request.traces {
             Some(Traces::TraceIds(ids)) => {
-                let ids = decode_ids(ids)?.into_iter().collect();
+                let ids = SplitSet::decode(ids)?;
                 let selection = match request.rootless_since {
                     Some(since) => ExtentSelection::Rootless(UnixNanos(since)),
                     None if request.with_root => ExtentSelection::WithRoot(ids),

@@ -34,14 +34,8 @@ pub fn decode_ids(bytes: &[u8]) -> Result<Vec<TraceId>, QueryError> {
 }
 
 /// The traces that may have spans in several sources. Cheap to clone.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct SplitSet(Arc<[TraceId]>);
-
-impl Default for SplitSet {
-    fn default() -> Self {
-        SplitSet(Arc::new([]))
-    }
-}
 
 /// The order of IDs, in a form that is quick to compare.
 const fn id_sort_key(id: &TraceId) -> u128 {
@@ -49,6 +43,10 @@ const fn id_sort_key(id: &TraceId) -> u128 {
 }
 
 impl SplitSet {
+    pub(crate) fn decode(bytes: &[u8]) -> Result<SplitSet, QueryError> {
+        Ok(decode_ids(bytes)?.into_iter().collect())
+    }
+
     /// Whether the trace may have spans in several sources.
     pub fn contains(&self, id: &TraceId) -> bool {
         self.0.binary_search_by_key(&id_sort_key(id), id_sort_key).is_ok()

@@ -42,13 +42,6 @@ impl TagField {
         self.0.is_event()
     }
 
-    /// Whether the value depends on other spans of the trace.
-    pub(crate) fn is_trace_level(&self) -> bool {
-        self.0.is_parent()
-            || self.0.is_any_span()
-            || matches!(&self.0, FieldRef::Intrinsic { intrinsic, .. } if intrinsic.is_trace_level())
-    }
-
     /// Whether it makes sense to list values. It does not for durations, IDs and positions in the
     /// tree.
     pub fn has_values(&self) -> bool {

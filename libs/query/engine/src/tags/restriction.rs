@@ -58,10 +58,7 @@ impl TagQuery {
     fn parse(query: &str, whole: bool) -> TagQuery {
         let of_filter = |filter: Option<FieldExpr>| match filter {
             None => TagQuery::Everything,
-            Some(filter) if whole => {
-                let spansets = SpansetExpr::Filter(filter);
-                TagQuery::Traces(ast::Pipeline { stages: vec![PipelineStage::Spanset(spansets)] })
-            }
+            Some(filter) if whole => TagQuery::Traces(ast::Pipeline::filter(filter)),
             Some(filter) => TagQuery::Spans(filter),
         };
         let read = parse(query).or_else(|_| parse_unfinished(query));
@@ -74,7 +71,7 @@ impl TagQuery {
             return TagQuery::Everything;
         }
         match as_single_filter(&pipeline) {
-            Some(filter) if !filter.fields().iter().any(needs_whole_trace) => {
+            Some(filter) if !filter.fields().iter().any(FieldRef::is_trace_level) => {
                 of_filter(tag_filter(query))
             }
             _ => TagQuery::Traces(pipeline),
@@ -85,9 +82,7 @@ impl TagQuery {
     fn log_plan(&self, field: Option<&TagField>, scope: &str) -> Option<Arc<LogPlan>> {
         let mut stages = match self {
             TagQuery::Everything => return None,
-            TagQuery::Spans(filter) => {
-                vec![PipelineStage::Spanset(SpansetExpr::Filter(filter.clone()))]
-            }
+            TagQuery::Spans(filter) => ast::Pipeline::filter(filter.clone()).stages,
             TagQuery::Traces(pipeline) => pipeline.stages.clone(),
         };
         // Every record has a name.
@@ -124,15 +119,6 @@ fn matches_all_spans(stage: &PipelineStage) -> bool {
     }
 }
 
-/// Whether the value of the field depends on other spans of the trace.
-fn needs_whole_trace(field: &FieldRef) -> bool {
-    match field {
-        FieldRef::Intrinsic { intrinsic, .. } => intrinsic.is_trace_level(),
-        FieldRef::Attribute { parent, .. } => *parent,
-        FieldRef::AnySpan(_) | FieldRef::Parent => true,
-    }
-}
-
 /// Whether the query of a tag request is evaluated on whole traces, so that those with spans in
 /// several sources have to be fetched. `field` is the one whose values are requested, if any.
 pub fn tag_query_needs_traces(query: &str, field: Option<&TagField>) -> bool {
@@ -150,7 +136,7 @@ pub fn tag_query_log_plan(
 }
 
 fn is_trace_level(field: Option<&TagField>) -> bool {
-    field.is_some_and(TagField::is_trace_level)
+    field.is_some_and(|field| field.0.is_trace_level())
 }
 
 impl TagRestriction {

@@ -9,9 +9,9 @@ use clew_traceql::eval::SpanFilter;
 use clew_traceql::plan::Intrinsic;
 
 use crate::QueryError;
+use crate::error::TraceEvalError;
 use crate::eval::structure::TraceStructure;
 use crate::eval::trace_view::{TraceView, span_values};
-use crate::search::trace_match::TraceEvalError;
 
 /// Which spans of a trace to keep.
 #[derive(Debug)]
@@ -46,13 +46,9 @@ impl SpanPruner {
     /// # Errors
     /// [`QueryError`] if the filter cannot be evaluated on the data or the trace is damaged.
     pub fn apply(&self, trace: &mut Trace) -> Result<usize, QueryError> {
-        let kept = self.kept_spans(trace).map_err(|error| match error {
-            TraceEvalError::Evaluate(error) => QueryError::Evaluate(error),
-            TraceEvalError::Damaged(error) => QueryError::Damaged {
-                source_name: format!("trace {}", trace.id).into(),
-                reason: error.to_string(),
-            },
-        })?;
+        let kept = self
+            .kept_spans(trace)
+            .map_err(|error| error.in_source(&format!("trace {}", trace.id)))?;
         let before = trace.spans.len();
         let mut kept = kept.into_iter();
         trace.spans.retain(|_| kept.next().unwrap_or(false));

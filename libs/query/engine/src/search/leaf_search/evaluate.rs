@@ -9,11 +9,10 @@ use futures::stream::{self, StreamExt};
 
 use super::{LeafSearch, PendingCandidate};
 use crate::QueryError;
+use crate::error::TraceEvalError;
 use crate::memory_size::found_trace_bytes;
-use crate::search::to_query_error;
 use crate::search::trace_match::{
-    CandidateSpans, TraceEvalError, add_attributes, evaluate_candidate_spans, evaluate_trace,
-    multiply_weight,
+    CandidateSpans, add_attributes, evaluate_candidate_spans, evaluate_trace, multiply_weight,
 };
 use crate::source::downsampling_weights;
 
@@ -194,10 +193,9 @@ impl LeafSearch<'_> {
             match found {
                 Ok(None) => self.needs_unlimited_pass |= self.cut.contains(&source),
                 Ok(Some(found)) => self.admit(id, found),
-                Err(TraceEvalError::Evaluate(error)) => return Err(QueryError::Evaluate(error)),
-                Err(damage) => {
-                    let error = to_query_error(damage, &self.sources[source].info().name);
-                    self.record_failure(source, error);
+                Err(error) => {
+                    let error = error.in_source(&self.sources[source].info().name);
+                    self.record_failure(source, error.into_source_error()?);
                 }
             }
         }

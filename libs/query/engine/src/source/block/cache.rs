@@ -4,30 +4,21 @@
 mod resource_pool;
 mod store;
 
+use std::any::Any;
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 
-use bytes::Bytes;
-use clew_block::{
-    Block, BlockRecords, BlockSearcher, BlockTraceIds, IndexPart, OpenIndexPart, SpanPage, TagName,
-    TraceTable,
-};
-use clew_model::TraceId;
+use clew_block::IndexPart;
 use clew_model::trace::ResourceRecord;
-use clew_rollup::RollupDirectory;
 use futures::lock::Mutex as WaitingMutex;
 use parking_lot::{Mutex, RwLock};
 
 use self::resource_pool::ResourcePool;
 pub(super) use self::resource_pool::resource_bytes;
 use self::store::{CachePriority, CacheStore};
-use super::verified_rows::VerifiedRows;
 use crate::QueryError;
-
-use super::cached_values::{CachedMetrics, FragmentCache, TraceColumns, TraceSpanIds};
-use crate::rollup::SourceSpanTrees;
 
 /// Approximate overhead of an entry.
 const ENTRY_BYTES: usize = 256;
@@ -125,34 +116,20 @@ pub(super) struct BlockCacheKey {
     pub(super) part: CachedPartKind,
 }
 
-/// A decoded part of a block.
-#[derive(Debug, Clone)]
-pub(super) enum CachedPart {
-    Block(Arc<Block>),
-    TraceIds(BlockTraceIds),
-    /// With the size of the entry.
-    Resources(Arc<BlockRecords>, usize),
-    Traces(Arc<TraceTable>),
-    Search(Arc<BlockSearcher>),
-    Index(OpenIndexPart),
-    Page(Arc<SpanPage>),
-    /// Verified, but not parsed.
-    Section(Bytes),
-    /// The directory, and the bytes that were read with it.
-    RollupDirectory(Arc<RollupDirectory>, Bytes),
-    FragmentSpanIds(Arc<FragmentCache<TraceSpanIds>>),
-    FragmentColumns(Arc<FragmentCache<TraceColumns>>),
-    TagNames(Arc<[TagName]>),
-    Text(VerifiedRows),
-    Metrics(Arc<CachedMetrics>),
-    SpanTrees(Arc<[TraceId]>, SourceSpanTrees),
-}
+/// A decoded part of a block. Its type follows from the [`CachedPartKind`] of its key.
+pub(super) type CachedPart = Arc<dyn Any + Send + Sync>;
 
 /// An entry with its size, which is fixed once it is created.
 #[derive(Debug, Clone)]
 pub(super) struct BlockCacheEntry {
     pub(super) cached: CachedPart,
     pub(super) bytes: usize,
+}
+
+impl BlockCacheEntry {
+    pub(super) fn new(part: impl Any + Send + Sync, bytes: usize) -> BlockCacheEntry {
+        BlockCacheEntry { cached: Arc::new(part), bytes }
+    }
 }
 
 /// The result of a load in flight. The holder of the lock performs the load.
@@ -304,8 +281,6 @@ impl std::fmt::Debug for BlockCache {
 mod tests {
     use std::sync::atomic::{AtomicUsize, Ordering};
 
-    use clew_block::{BlockMeta, BlockOptions, BlockOrigin, BlockWriter, CompactionMeta};
-    use clew_model::TenantId;
     use futures::future::{join, pending};
 
     use super::*;
@@ -315,15 +290,7 @@ mod tests {
     }
 
     fn entry() -> BlockCacheEntry {
-        let meta = BlockMeta {
-            tenant: TenantId::parse("some").unwrap(),
-            origin: BlockOrigin::default(),
-            lineage: Vec::new(),
-            compaction_meta: CompactionMeta::default(),
-        };
-        let writer = BlockWriter::new(&BlockOptions::default(), meta, 1).unwrap();
-        let block = Block::open(&writer.finish().unwrap().into()).unwrap();
-        BlockCacheEntry { cached: CachedPart::Block(Arc::new(block)), bytes: 1 }
+        BlockCacheEntry::new("a part", 1)
     }
 
     /// Lets other tasks run first, and counts the calls.

@@ -8,6 +8,7 @@ use clew_model::Trace;
 
 use super::pages::{DecodedPages, group_for_decoding};
 use super::reader::BlockSource;
+use super::rows::BlockIndex;
 use crate::QueryError;
 use crate::plan::SearchPlan;
 use crate::search::row_results::sender_weights;
@@ -55,7 +56,7 @@ impl PendingSpans {
         ordinals: &[u32],
     ) -> Result<PendingSpans, BlockError> {
         let (table, mut traces, mut rows) = (index.traces(), Vec::new(), Vec::new());
-        let weights = sender_weights(index, plan, ordinals.iter().copied())?;
+        let weights = sender_weights(&BlockIndex::stored(index), plan, ordinals.iter().copied())?;
         for (ordinal, weight) in
             ordinals.iter().zip(weights.into_iter().chain(std::iter::repeat(1)))
         {

@@ -7,16 +7,22 @@ use std::sync::Arc;
 use clew_block::{Block, BlockError, BlockSearcher, read_span_ids};
 use clew_model::TraceId;
 
-use super::cache::{CachedPart, CachedPartKind};
-use super::cached_values::{FragmentCache, TraceSpanIds};
+use super::cache::CachedPartKind;
 use super::fragment_cache::CachedFragment;
 use super::reader::BlockSource;
 use super::reads::ReadPath;
+use super::rows::BlockIndex;
 use crate::metrics::{CountedSpanIds, MetricsPlan};
 use crate::{QueryError, SplitSet};
 
 /// Up to this many IDs are tested against the filter directly on the async thread.
 const FILTERED_MAX: usize = 10_000;
+
+#[derive(Debug)]
+struct TraceSpanIds {
+    id: TraceId,
+    spans: Box<[[u8; 8]]>,
+}
 
 impl CachedFragment for TraceSpanIds {
     const PART: CachedPartKind = CachedPartKind::FragmentSpanIds;
@@ -27,14 +33,6 @@ impl CachedFragment for TraceSpanIds {
 
     fn span_bytes(&self) -> usize {
         size_of_val(&*self.spans)
-    }
-
-    fn to_part(cache: Arc<FragmentCache<Self>>) -> CachedPart {
-        CachedPart::FragmentSpanIds(cache)
-    }
-
-    fn from_part(part: CachedPart) -> Option<Arc<FragmentCache<Self>>> {
-        if let CachedPart::FragmentSpanIds(cache) = part { Some(cache) } else { None }
     }
 }
 
@@ -50,9 +48,10 @@ impl BlockSource {
         }
         let index = self.borrow_index().await?;
         if index.is_whole {
-            return self
-                .look_up(&index, move |index| Ok(CountedSpanIds::from_source(index, &ids)))
-                .await;
+            let list = move |index: &BlockSearcher| {
+                Ok(CountedSpanIds::from_source(&BlockIndex::stored(index), &ids))
+            };
+            return self.look_up(&index, list).await;
         }
         let index = &index;
         let read = |missing: Vec<TraceId>| async move {

@@ -7,9 +7,7 @@ use std::sync::Arc;
 use clew_block::{AttributeSelection, Block};
 use clew_model::{Trace, TraceId};
 
-use super::pages::{
-    first_trace_page, group_for_decoding, ordinal_in_page, trace_in_page, trace_pages,
-};
+use super::pages::{first_trace_page, group_for_decoding, ordinal_in_page, trace_in_page};
 use super::reader::BlockSource;
 use crate::QueryError;
 use crate::projection::Projection;
@@ -47,7 +45,7 @@ impl BlockSource {
         let block = self.open_block().await?;
         let first_page = |id: &TraceId| {
             let possible = !self.is_deleted(id) && block.filter().contains(id);
-            possible.then(|| trace_pages(block.pages(), id).next()).flatten()
+            possible.then(|| block.pages().pages_for_trace(id).next()).flatten()
         };
         let firsts: Vec<Option<usize>> = ids.iter().map(first_page).collect();
         let mut found = vec![None; ids.len()];
@@ -81,7 +79,7 @@ impl BlockSource {
         let ids: Vec<TraceId> = firsts.iter().filter_map(id).collect();
         let further: BTreeSet<usize> = ids
             .iter()
-            .flat_map(|id| trace_pages(block.pages(), id))
+            .flat_map(|id| block.pages().pages_for_trace(id))
             .filter(|number| !pages.contains_key(number))
             .collect();
         let _more_room = self.reserve_for_pages(block, &further).await?;
@@ -94,7 +92,8 @@ impl BlockSource {
                 projection.as_ref().map_or(AttributeSelection::All, |of| of.attribute_selection());
             let mut traces = Vec::with_capacity(ids.len());
             for id in ids {
-                let pages = trace_pages(block.pages(), &id).filter_map(|number| pages.get(&number));
+                let pages =
+                    block.pages().pages_for_trace(&id).filter_map(|number| pages.get(&number));
                 let trace = block.project_trace(&id, pages.map(Arc::as_ref), attributes)?;
                 traces.extend(trace);
             }

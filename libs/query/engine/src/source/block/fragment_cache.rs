@@ -1,12 +1,12 @@
 //! Caches data of the split traces in a block. A few percent of the traces are spread over nearly all
 //! column chunks, and every metrics query needs them. So they are copied out, and cached on their own.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use clew_model::TraceId;
 
 use super::cache::{BlockCacheEntry, CachedPart, CachedPartKind};
-use super::cached_values::FragmentCache;
 use super::reader::BlockSource;
 use crate::QueryError;
 
@@ -14,17 +14,18 @@ use crate::QueryError;
 const BYTES_MAX: usize = 8 << 20;
 
 /// What a block has of one trace.
-pub(super) trait CachedFragment: Sized + Send + Sync {
+pub(super) trait CachedFragment: Send + Sync + 'static {
     const PART: CachedPartKind;
 
     fn id(&self) -> TraceId;
 
     /// The size of its spans in memory.
     fn span_bytes(&self) -> usize;
+}
 
-    fn to_part(cache: Arc<FragmentCache<Self>>) -> CachedPart;
-
-    fn from_part(part: CachedPart) -> Option<Arc<FragmentCache<Self>>>;
+struct FragmentCache<T> {
+    traces: BTreeMap<TraceId, Arc<T>>,
+    bytes: usize,
 }
 
 impl<T: CachedFragment> FragmentCache<T> {
@@ -52,7 +53,7 @@ impl BlockSource {
         F: Future<Output = Result<Vec<Arc<T>>, QueryError>>,
     {
         let update = |cached: Option<CachedPart>| async move {
-            let known = cached.and_then(T::from_part);
+            let known = cached.and_then(|cached| cached.downcast::<FragmentCache<T>>().ok());
             let (mut traces, mut missing) = (Vec::with_capacity(ids.len()), Vec::new());
             for id in ids {
                 match known.as_ref().and_then(|known| known.traces.get(id)) {
@@ -67,7 +68,7 @@ impl BlockSource {
             let all = FragmentCache::with(known.as_deref(), &added);
             traces.extend(added);
             traces.sort_by_key(|trace| trace.id());
-            let entry = BlockCacheEntry { bytes: all.bytes, cached: T::to_part(Arc::new(all)) };
+            let entry = BlockCacheEntry { bytes: all.bytes, cached: Arc::new(all) };
             Ok((traces, Some(entry)))
         };
         Box::pin(self.reader.cache.update(self.key(T::PART), update)).await

@@ -2,15 +2,23 @@
 
 use std::sync::Arc;
 
-use clew_block::{BlockError, BlockSearcher, RowSet};
+use clew_block::{BlockError, BlockSearcher, RowSet, SpanColumns};
 use clew_model::TraceId;
 
 use super::BlockSource;
-use super::cache::{CachedPart, CachedPartKind};
-use super::cached_values::{FragmentCache, TraceColumns};
+use super::cache::CachedPartKind;
 use super::fragment_cache::CachedFragment;
+use super::rows::BlockIndex;
 use crate::error::QueryError;
 use crate::select::RowIndex;
+
+/// The columns of the spans of one trace.
+#[derive(Debug)]
+pub(super) struct TraceColumns {
+    pub(super) id: TraceId,
+    pub(super) ordinal: u32,
+    pub(super) spans: Box<[SpanColumns]>,
+}
 
 impl CachedFragment for TraceColumns {
     const PART: CachedPartKind = CachedPartKind::FragmentColumns;
@@ -22,14 +30,6 @@ impl CachedFragment for TraceColumns {
     fn span_bytes(&self) -> usize {
         size_of_val(&*self.spans)
     }
-
-    fn to_part(cache: Arc<FragmentCache<Self>>) -> CachedPart {
-        CachedPart::FragmentColumns(cache)
-    }
-
-    fn from_part(part: CachedPart) -> Option<Arc<FragmentCache<Self>>> {
-        if let CachedPart::FragmentColumns(cache) = part { Some(cache) } else { None }
-    }
 }
 
 /// The columns of some traces, in ascending order. Incomplete if parts of the index are missing.
@@ -37,7 +37,7 @@ pub(super) fn read_trace_columns(
     index: &BlockSearcher,
     ordinals: &RowSet,
 ) -> Result<Vec<Arc<TraceColumns>>, BlockError> {
-    index.require_traces(ordinals);
+    BlockIndex::stored(index).require_traces(ordinals);
     if index.is_missing_parts() {
         return Ok(Vec::new());
     }

@@ -12,7 +12,7 @@ use clew_block::{
 };
 use futures::future::try_join_all;
 
-use super::cache::{BlockCache, BlockCacheEntry, BlockCacheKey, CachedPart, CachedPartKind};
+use super::cache::{BlockCache, BlockCacheKey, CachedPartKind};
 use super::reader::BlockSource;
 use super::reads::{ReadPath, UnverifiedBytes};
 use super::resources::BlockWithResources;
@@ -36,14 +36,8 @@ struct CachedParts {
 impl PartCache for CachedParts {
     fn find(&self, part: IndexPart) -> Option<OpenIndexPart> {
         let (object, offset) = (Arc::clone(&self.object), self.offset);
-        match self.cache.get(&BlockCacheKey {
-            object,
-            offset,
-            part: CachedPartKind::Index(part),
-        })? {
-            CachedPart::Index(opened) => Some(opened),
-            _ => None,
-        }
+        let key = BlockCacheKey { object, offset, part: CachedPartKind::Index(part) };
+        self.cache.get(&key)?.downcast_ref().cloned()
     }
 }
 
@@ -115,10 +109,8 @@ impl BlockSource {
         let block = &index.block;
         let large = try_join_all(large.into_iter().map(|part| async move {
             let make = self.retry_if_corrupt(|via| self.read_part(block, part, via));
-            match Box::pin(self.get_or_load_part(CachedPartKind::Index(part), make)).await? {
-                CachedPart::Index(opened) => Ok((part, opened)),
-                _ => Err(self.wrong_part_error()),
-            }
+            let opened = self.get_or_load_part(CachedPartKind::Index(part), make).await?;
+            Ok((part, Arc::unwrap_or_clone(opened)))
         }));
         let small = self.retry_if_corrupt(|via| self.read_parts(block, &small, via));
         let (large, small) = futures::try_join!(large, small)?;
@@ -133,13 +125,14 @@ impl BlockSource {
         block: &Arc<Block>,
         part: IndexPart,
         via: ReadPath,
-    ) -> Result<BlockCacheEntry, QueryError> {
+    ) -> Result<(OpenIndexPart, usize), QueryError> {
         let range = block.part_range(part).map_err(QueryError::block(&self.info.name))?;
         let section = self.read(range, via).await?;
         let (block, bytes) = (Arc::clone(block), section.bytes.clone());
         let opened = self.compute(move || block.open_part(part, &bytes)).await?;
         self.write_disk_cache([section]);
-        Ok(BlockCacheEntry { bytes: opened.memory_bytes(), cached: CachedPart::Index(opened) })
+        let bytes = opened.memory_bytes();
+        Ok((opened, bytes))
     }
 
     /// Reads and verifies small parts, and caches as many as the query's share of the cache allows.
@@ -173,35 +166,28 @@ impl BlockSource {
         let opened: Vec<_> = self.compute(move || read.into_iter().map(open).collect()).await?;
         self.write_disk_cache(sections);
         for (part, opened, _) in opened.iter().filter(|(.., stays)| *stays) {
-            let bytes = opened.memory_bytes();
-            self.cache_part(
-                CachedPartKind::Index(*part),
-                BlockCacheEntry { cached: CachedPart::Index(opened.clone()), bytes },
-            );
+            self.cache_index_part(*part, opened.clone());
         }
         Ok(opened.into_iter().map(|(part, opened, _)| (part, opened)).collect())
     }
 
-    async fn traces(&self, block: &Arc<Block>) -> Result<Arc<TraceTable>, QueryError> {
-        let make = self.retry_if_corrupt(|via| self.read_traces(block, via));
-        match Box::pin(self.get_or_load_part(CachedPartKind::Traces, make)).await? {
-            CachedPart::Traces(traces) => Ok(traces),
-            _ => Err(self.wrong_part_error()),
-        }
+    pub(super) fn cache_index_part(&self, part: IndexPart, opened: OpenIndexPart) {
+        let bytes = opened.memory_bytes();
+        self.cache_part(CachedPartKind::Index(part), Arc::new(opened), bytes);
     }
 
     async fn read_traces(
         &self,
         block: &Arc<Block>,
         via: ReadPath,
-    ) -> Result<BlockCacheEntry, QueryError> {
+    ) -> Result<(TraceTable, usize), QueryError> {
         let ranges = block.search_ranges().map_err(QueryError::block(&self.info.name))?;
         let section = self.read(ranges.traces, via).await?;
         let (block, bytes) = (Arc::clone(block), section.bytes.clone());
         let table = self.compute(move || block.trace_table(&bytes)).await?;
         self.write_disk_cache([section]);
         let bytes = table.memory_bytes();
-        Ok(BlockCacheEntry { cached: CachedPart::Traces(Arc::new(table)), bytes })
+        Ok((table, bytes))
     }
 
     /// Reads the whole index at once. It keeps the resources in memory, so they count for it, too.
@@ -210,13 +196,11 @@ impl BlockSource {
         block: &Arc<Block>,
         resource_bytes: usize,
     ) -> Result<Arc<BlockSearcher>, QueryError> {
-        let traces = self.traces(block).await?;
+        let make = self.retry_if_corrupt(|via| self.read_traces(block, via));
+        let traces = self.get_or_load_part(CachedPartKind::Traces, make).await?;
         let make =
             self.retry_if_corrupt(|via| self.read_index(block, &traces, resource_bytes, via));
-        match Box::pin(self.get_or_load_part(CachedPartKind::Search, make)).await? {
-            CachedPart::Search(search) => Ok(search),
-            _ => Err(self.wrong_part_error()),
-        }
+        self.get_or_load_part(CachedPartKind::Search, make).await
     }
 
     async fn read_index(
@@ -225,7 +209,7 @@ impl BlockSource {
         traces: &Arc<TraceTable>,
         resource_bytes: usize,
         via: ReadPath,
-    ) -> Result<BlockCacheEntry, QueryError> {
+    ) -> Result<(BlockSearcher, usize), QueryError> {
         let ranges = block.search_ranges().map_err(QueryError::block(&self.info.name))?;
         let wanted = [
             block.text_index_range(),
@@ -265,7 +249,7 @@ impl BlockSource {
         let bytes = bytes
             .saturating_add(search.postings_bytes())
             .saturating_add(text_bytes + resource_bytes);
-        Ok(BlockCacheEntry { cached: CachedPart::Search(Arc::new(search)), bytes })
+        Ok((search, bytes))
     }
 }
 

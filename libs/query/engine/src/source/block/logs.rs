@@ -6,7 +6,8 @@ use clew_block::BlockSearcher;
 
 use super::index::BorrowedIndex;
 use super::reader::BlockSource;
-use super::verified::{VerifiedIndex, VerifiedRowsCache};
+use super::rows::BlockIndex;
+use super::verified::VerifiedRowsCache;
 use crate::logs::{JoinedLogs, LogMatches};
 use crate::{LogPlan, QueryError};
 
@@ -25,9 +26,12 @@ impl BlockSource {
         let (plan, deleted) = (Arc::clone(plan), Arc::clone(&self.block.deleted));
         let find = move |index: &BlockSearcher| {
             let parent = |row| index.columns().absent_parent(row);
-            LogMatches::find(&VerifiedIndex::new(index, &known, &deleted), &plan, parent)
+            LogMatches::find(&BlockIndex::verified(index, &known, &deleted), &plan, parent)
         };
         let matches = logs.look_up(&index, find).await?;
-        self.look_up(spans, move |spans| Ok(Some(Arc::new(matches.join(spans))))).await
+        self.look_up(spans, move |spans| {
+            Ok(Some(Arc::new(matches.join(&BlockIndex::stored(spans)))))
+        })
+        .await
     }
 }

@@ -4,16 +4,39 @@
 use std::hash::BuildHasher;
 use std::sync::Arc;
 
+use clew_model::TraceId;
 use rustc_hash::FxBuildHasher;
 
-use super::cache::{BlockCacheEntry, CachedPart, CachedPartKind};
-use super::cached_values::{CachedMetrics, MetricsCacheKey};
+use super::cache::CachedPartKind;
 use super::reader::BlockSource;
 use crate::QueryError;
 use crate::metrics::{MetricsPlan, SourceMetrics};
 
 /// Copying a larger result would take about as long as counting again.
 const RESULT_BYTES_MAX: usize = 4 << 20;
+
+/// Everything that a block's result depends on.
+#[derive(Debug, PartialEq, Eq, Hash)]
+struct MetricsCacheKey {
+    query: String,
+    /// The first and the last time of the block that count.
+    period: (u64, u64),
+    /// The end of the first step in that period, and the length of steps. `None` if it has one step.
+    steps: Option<(u64, u64)>,
+    /// The block's traces that are left to the root.
+    split: Vec<TraceId>,
+    /// Its split traces that are counted here, if their log records matter.
+    reported: Vec<TraceId>,
+    deleted: Arc<[TraceId]>,
+    deleted_names: Vec<u64>,
+}
+
+struct CachedMetrics {
+    key: MetricsCacheKey,
+    /// The step in which the period starts, for the query that was counted.
+    first_step: u32,
+    metrics: SourceMetrics,
+}
 
 /// The place of one block's result of one query in the cache.
 #[derive(Debug)]
@@ -60,10 +83,8 @@ impl<'a> MetricsCacheSlot<'a> {
         &self,
         plan: &MetricsPlan,
     ) -> Result<Option<SourceMetrics>, QueryError> {
-        let cached = match self.block.cached(self.part()) {
-            Some(CachedPart::Metrics(cached)) if cached.key == self.key => cached,
-            _ => return Ok(None),
-        };
+        let cached = self.block.cached::<CachedMetrics>(self.part());
+        let Some(cached) = cached.filter(|cached| cached.key == self.key) else { return Ok(None) };
         let mut metrics =
             cached.metrics.shifted(plan, self.first_step.wrapping_sub(cached.first_step));
         metrics.counted_spans = self.block.counted_span_ids(plan).await?;
@@ -79,10 +100,7 @@ impl<'a> MetricsCacheSlot<'a> {
         let bytes = metrics.bytes() + key.query.len() + ids;
         if bytes <= RESULT_BYTES_MAX {
             let cached = CachedMetrics { key, first_step, metrics: metrics.shifted(plan, 0) };
-            block.cache_part(
-                part,
-                BlockCacheEntry { cached: CachedPart::Metrics(Arc::new(cached)), bytes },
-            );
+            block.cache_part(part, Arc::new(cached), bytes);
         }
     }
 }

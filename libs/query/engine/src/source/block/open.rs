@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use clew_block::{Block, BlockError, BlockFooter, BlockTraceIds, SectionKind, TraceFilter};
 
-use super::cache::{BlockCacheEntry, CachedPart, CachedPartKind, resource_bytes};
+use super::cache::{CachedPartKind, resource_bytes};
 use super::reader::BlockSource;
 use super::reads::ReadPath;
 use crate::QueryError;
@@ -46,22 +46,17 @@ impl BlockSource {
     /// The block may lack its resources; see [`BlockSource::open_with_resources`].
     pub(super) async fn open_block(&self) -> Result<Arc<Block>, QueryError> {
         let make = self.retry_if_corrupt(|via| self.read_tail(via));
-        match Box::pin(self.get_or_load_part(CachedPartKind::Block, make)).await? {
-            CachedPart::Block(block) => Ok(block),
-            _ => Err(self.wrong_part_error()),
-        }
+        self.get_or_load_part(CachedPartKind::Block, make).await
     }
 
-    async fn read_tail(&self, via: ReadPath) -> Result<BlockCacheEntry, QueryError> {
+    async fn read_tail(&self, via: ReadPath) -> Result<(Block, usize), QueryError> {
         let length = self.block.place.tail_length.into();
         let DecodedTail { block, bytes, packed_resources } =
             self.read_end(length, via, DecodedTail::new, |tail| tail.block.footer()).await?;
         if let Some(packed) = packed_resources {
-            let entry =
-                BlockCacheEntry { bytes: packed.len(), cached: CachedPart::Section(packed) };
-            self.cache_part(CachedPartKind::PackedResources, entry);
+            self.cache_section(CachedPartKind::PackedResources, packed);
         }
-        Ok(BlockCacheEntry { cached: CachedPart::Block(Arc::new(block)), bytes })
+        Ok((block, bytes))
     }
 
     /// The start and the end of the tail, if the resources between them are worth skipping.
@@ -87,16 +82,13 @@ impl BlockSource {
             let bytes = 2 * (start.len() + end.len());
             match self.compute(move || Ok(Block::open_around_resources(&start, &end))).await? {
                 Ok(block) if self.block.identity().check(block.footer()).is_ok() => {
-                    Ok(BlockCacheEntry { cached: CachedPart::Block(Arc::new(block)), bytes })
+                    Ok((block, bytes))
                 }
                 // The parts were too short, or the whole tail shows what is wrong.
                 _ => self.retry_if_corrupt(|via| self.read_tail(via)).await,
             }
         };
-        match Box::pin(self.get_or_load_part(CachedPartKind::Block, make)).await? {
-            CachedPart::Block(block) => Ok(block),
-            _ => Err(self.wrong_part_error()),
-        }
+        self.get_or_load_part(CachedPartKind::Block, make).await
     }
 
     /// The filter and the split IDs, without the rest of a large tail.
@@ -115,12 +107,10 @@ impl BlockSource {
         };
         let make = self.retry_if_corrupt(|via| async move {
             let (ids, _) = self.read_end(length, via, decode, |(_, footer)| footer).await?;
-            Ok(BlockCacheEntry { bytes: ids.memory_bytes(), cached: CachedPart::TraceIds(ids) })
+            let bytes = ids.memory_bytes();
+            Ok((ids, bytes))
         });
-        match Box::pin(self.get_or_load_part(CachedPartKind::TraceIds, make)).await? {
-            CachedPart::TraceIds(ids) => Ok(ids),
-            _ => Err(self.wrong_part_error()),
-        }
+        self.get_or_load_part(CachedPartKind::TraceIds, make).await.map(Arc::unwrap_or_clone)
     }
 
     /// Decodes the last `length` bytes of the block, or more if `decode` asks for them.
@@ -166,13 +156,9 @@ impl BlockSource {
     }
 
     fn cached_trace_ids(&self) -> Option<BlockTraceIds> {
-        match self
-            .cached(CachedPartKind::Block)
-            .or_else(|| self.cached(CachedPartKind::TraceIds))?
-        {
-            CachedPart::Block(block) => Some(block.trace_ids().clone()),
-            CachedPart::TraceIds(ids) => Some(ids),
-            _ => None,
+        match self.cached::<Block>(CachedPartKind::Block) {
+            Some(block) => Some(block.trace_ids().clone()),
+            None => self.cached(CachedPartKind::TraceIds).map(Arc::unwrap_or_clone),
         }
     }
 }

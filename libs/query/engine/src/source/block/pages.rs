@@ -12,7 +12,7 @@ use clew_model::TraceId;
 use clew_runtime::memory_budget::{self, MemoryReservation};
 use futures::stream::{self, StreamExt, TryStreamExt};
 
-use super::cache::{BlockCacheEntry, CachedPart, CachedPartKind};
+use super::cache::CachedPartKind;
 use super::read_ahead::PageRun;
 use super::reader::BlockSource;
 use super::reads::{ReadPath, UnverifiedBytes};
@@ -76,10 +76,8 @@ impl BlockSource {
         let mut missing = Vec::new();
         for number in wanted.iter().copied() {
             match self.cached(page_part(number)) {
-                Some(CachedPart::Page(page)) => {
-                    pages.insert(number, page);
-                }
-                _ => missing.push(number),
+                Some(page) => drop(pages.insert(number, page)),
+                None => missing.push(number),
             }
         }
         if via == ReadPath::Disk && self.reader.disk.is_some() && !missing.is_empty() {
@@ -149,11 +147,7 @@ impl BlockSource {
 
     fn cache_pages(&self, decoded: &[(usize, Arc<SpanPage>)]) {
         for (number, page) in decoded {
-            let entry = BlockCacheEntry {
-                cached: CachedPart::Page(Arc::clone(page)),
-                bytes: page.memory_bytes(),
-            };
-            self.cache_part(page_part(*number), entry);
+            self.cache_part(page_part(*number), Arc::clone(page), page.memory_bytes());
         }
     }
 
@@ -232,11 +226,6 @@ impl BlockSource {
 fn page_part(number: usize) -> CachedPartKind {
     // Every page has a span and rows have 32-bit numbers, so page numbers fit.
     CachedPartKind::Page(u32::try_from(number).unwrap_or(u32::MAX))
-}
-
-/// The pages that contain a trace.
-pub(super) fn trace_pages(directory: &PageDirectory, id: &TraceId) -> Range<usize> {
-    directory.pages_for_trace(id)
 }
 
 /// The first page of the trace with this ordinal.

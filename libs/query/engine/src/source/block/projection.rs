@@ -11,8 +11,8 @@ use clew_model::trace::{ScopeRecord, SpanRecord, Trace};
 use clew_traceql::{AttributeScope, FieldRef, Intrinsic, Static};
 
 use super::BlockSource;
-use super::cached_values::TraceColumns;
-use super::fragment_columns::read_trace_columns;
+use super::fragment_columns::{TraceColumns, read_trace_columns};
+use super::rows::BlockIndex;
 use crate::columns::{DictionaryColumn, SelectedRows};
 use crate::error::QueryError;
 use crate::eval::sample_weights::SampleWeightSource;
@@ -123,10 +123,11 @@ impl<'a> ProjectedColumns<'a> {
         traces: &[Arc<TraceColumns>],
         projection: &'a Projection,
     ) -> Result<Option<ProjectedColumns<'a>>, BlockError> {
-        let within = index.rows_of_traces(&traces.iter().map(|trace| trace.ordinal).collect());
+        let stored = BlockIndex::stored(index);
+        let within = stored.rows_of_traces(&traces.iter().map(|trace| trace.ordinal).collect());
         let (rows, columns): (_, &dyn RowColumns) = (within.to_vec(), &index);
         let selected = SelectedRows {
-            index,
+            index: &stored,
             columns,
             rows: &rows,
             within: Some(&within),

@@ -1,15 +1,19 @@
 //! Where a block is stored, and what is needed to read it.
 
+use std::any::Any;
+use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 
+use bytes::Bytes;
 use clew_block::{BlockError, BlockIdentity};
 use clew_bucket::Bucket;
 use clew_model::{TenantBlock, TraceId};
 use clew_runtime::TaskSpawner;
+use futures::TryFutureExt;
 use parking_lot::Mutex;
 
-use super::cache::{BlockCache, BlockCacheEntry, BlockCacheKey, CachedPart, CachedPartKind};
+use super::cache::{BlockCache, BlockCacheEntry, BlockCacheKey, CachedPartKind};
 use super::disk_cache::DiskCache;
 use super::page_budget::PageBudget;
 use super::read_ahead::{AccessPattern, PageWindows};
@@ -181,26 +185,45 @@ impl BlockSource {
         }
     }
 
-    pub(super) fn cached(&self, part: CachedPartKind) -> Option<CachedPart> {
-        self.reader.cache.get(&self.key(part))
+    pub(super) fn is_cached(&self, part: CachedPartKind) -> bool {
+        self.reader.cache.get(&self.key(part)).is_some()
+    }
+
+    pub(super) fn cached<T: Any + Send + Sync>(&self, part: CachedPartKind) -> Option<Arc<T>> {
+        self.reader.cache.get(&self.key(part))?.downcast().ok()
     }
 
     pub(super) fn admits(&self, bytes: usize) -> bool {
         self.reader.cache.admits(bytes, &self.step.added)
     }
 
-    pub(super) fn cache_part(&self, part: CachedPartKind, entry: BlockCacheEntry) {
-        self.reader.cache.insert(self.key(part), entry);
-    }
-
-    /// Returns a part from the cache, or creates it. Queries that need it in the meantime wait for
-    /// the result.
-    pub(super) async fn get_or_load_part(
+    pub(super) fn cache_part<T: Any + Send + Sync>(
         &self,
         part: CachedPartKind,
-        make: impl Future<Output = Result<BlockCacheEntry, QueryError>> + Send,
-    ) -> Result<CachedPart, QueryError> {
-        self.reader.cache.get_or_load(self.key(part), make).await
+        value: Arc<T>,
+        bytes: usize,
+    ) {
+        self.reader.cache.insert(self.key(part), BlockCacheEntry { cached: value, bytes });
+    }
+
+    /// Caches bytes that are verified, but not parsed.
+    pub(super) fn cache_section(&self, part: CachedPartKind, section: Bytes) {
+        let bytes = section.len();
+        self.cache_part(part, Arc::new(section), bytes);
+    }
+
+    /// Returns a part from the cache, or else from `load`, which also returns its size. Queries that
+    /// need it in the meantime wait for the result. The future is boxed, because loads are large.
+    pub(super) fn get_or_load_part<T: Any + Send + Sync>(
+        &self,
+        part: CachedPartKind,
+        load: impl Future<Output = Result<(T, usize), QueryError>> + Send,
+    ) -> Pin<Box<impl Future<Output = Result<Arc<T>, QueryError>>>> {
+        let load = load.map_ok(|(value, bytes)| BlockCacheEntry::new(value, bytes));
+        Box::pin(async move {
+            let cached = self.reader.cache.get_or_load(self.key(part), load).await?;
+            cached.downcast().map_err(|_| self.wrong_part_error())
+        })
     }
 
     pub(super) fn is_deleted(&self, id: &TraceId) -> bool {

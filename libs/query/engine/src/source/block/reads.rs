@@ -67,12 +67,7 @@ impl BlockSource {
         ranges: &[Range<u64>],
         via: ReadPath,
     ) -> Result<Vec<UnverifiedBytes>, QueryError> {
-        let on_disk = match via {
-            ReadPath::Disk if self.reader.disk.is_some() => {
-                try_join_all(ranges.iter().map(|range| self.read_disk_cache(range))).await?
-            }
-            _ => vec![None; ranges.len()],
-        };
+        let on_disk = self.read_cached_ranges(ranges, via).await?;
         let object_ranges = ranges.iter().map(|range| self.object_range(range));
         let object_ranges = object_ranges.collect::<Result<Vec<_>, _>>()?;
         let missing = on_disk.iter().zip(&object_ranges).filter(|(bytes, _)| bytes.is_none());
@@ -109,6 +104,18 @@ impl BlockSource {
             source_name: Arc::clone(&self.info.name),
             error: Arc::new(error),
         })
+    }
+
+    /// The bytes of those ranges that are cached on disk, unless `via` bypasses that.
+    pub(super) async fn read_cached_ranges(
+        &self,
+        ranges: &[Range<u64>],
+        via: ReadPath,
+    ) -> Result<Vec<Option<Bytes>>, QueryError> {
+        if via == ReadPath::Bucket || self.reader.disk.is_none() {
+            return Ok(vec![None; ranges.len()]);
+        }
+        try_join_all(ranges.iter().map(|range| self.read_disk_cache(range))).await
     }
 
     /// The bytes of a range, if they are cached on disk.

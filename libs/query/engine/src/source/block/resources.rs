@@ -4,9 +4,9 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use clew_block::{Block, SectionKind};
+use clew_block::{Block, BlockRecords, SectionKind};
 
-use super::cache::{BlockCacheEntry, CachedPart, CachedPartKind};
+use super::cache::CachedPartKind;
 use super::reader::BlockSource;
 use super::reads::ReadPath;
 use crate::QueryError;
@@ -14,6 +14,9 @@ use crate::QueryError;
 /// What a block needs for each resource, even if that is shared: a pointer, and its part of the
 /// dictionary of services.
 const REFERENCE_BYTES: usize = 24;
+
+/// Decoded resources, with the size of their entry in the cache.
+type SizedRecords = (Arc<BlockRecords>, usize);
 
 pub(super) struct BlockWithResources {
     pub(super) block: Arc<Block>,
@@ -29,22 +32,18 @@ impl BlockSource {
             return Ok(BlockWithResources { block, resource_bytes: 0 });
         }
         let make = self.retry_if_corrupt(|via| self.read_resources(&block, via));
-        match Box::pin(self.get_or_load_part(CachedPartKind::Resources, make)).await? {
-            CachedPart::Resources(records, resource_bytes) => Ok(BlockWithResources {
-                block: Arc::new(block.with_records(records)),
-                resource_bytes,
-            }),
-            _ => Err(self.wrong_part_error()),
-        }
+        let (records, bytes) = &*self.get_or_load_part(CachedPartKind::Resources, make).await?;
+        let block = Arc::new(block.with_records(Arc::clone(records)));
+        Ok(BlockWithResources { block, resource_bytes: *bytes })
     }
 
     async fn read_resources(
         &self,
         block: &Arc<Block>,
         via: ReadPath,
-    ) -> Result<BlockCacheEntry, QueryError> {
+    ) -> Result<(SizedRecords, usize), QueryError> {
         let packed = self.reader.cache.remove(&self.key(CachedPartKind::PackedResources));
-        if let Some(CachedPart::Section(packed)) = packed {
+        if let Some(packed) = packed.and_then(|packed| packed.downcast_ref().cloned()) {
             return self.decode_resources(block, packed).await;
         }
         let range = block.footer().section_range(SectionKind::Resources);
@@ -58,17 +57,14 @@ impl BlockSource {
         &self,
         block: &Arc<Block>,
         packed: Bytes,
-    ) -> Result<BlockCacheEntry, QueryError> {
+    ) -> Result<(SizedRecords, usize), QueryError> {
         let (block, cache) = (Arc::clone(block), self.reader.cache.clone());
         self.compute(move || {
             let (mut resources, values) = block.read_resources(&packed)?;
             let bytes = cache.share_resources(&mut resources)
                 + resources.len() * REFERENCE_BYTES
                 + values.memory_bytes();
-            Ok(BlockCacheEntry {
-                cached: CachedPart::Resources(block.records_with(resources, values), bytes),
-                bytes,
-            })
+            Ok(((block.records_with(resources, values), bytes), bytes))
         })
         .await
     }

@@ -13,9 +13,10 @@ use clew_rollup::{
     verify_chunks,
 };
 use clew_runtime::memory_budget;
+use futures::TryFutureExt;
 use futures::stream::{self, StreamExt};
 
-use super::cache::{BlockCacheEntry, CachedPart, CachedPartKind};
+use super::cache::CachedPartKind;
 use super::reader::BlockSource;
 use super::reads::ReadPath;
 use crate::CandidateTrace;
@@ -23,7 +24,6 @@ use crate::error::QueryError;
 use crate::memory_size::traces_bytes;
 use crate::metrics::{MetricsPlan, SourceMetrics, aggregate_block_rollup};
 use crate::rollup::{IndexRollup, RollupPlan, RollupSum, SourceSpanTrees, add_traces};
-use crate::select::RowIndex;
 
 /// Number of ranges of one rollup that are read concurrently.
 const READS_AT_ONCE: usize = 4;
@@ -141,8 +141,8 @@ impl BlockSource {
             (RollupSum::new(plan.selection()), memory_budget::new_reservation());
         match block.partitioned_rollup_range() {
             Some(section) => {
-                let (directory, start) = self.rollup_directory(&section).await?;
-                let (section, start) = (&section, &start);
+                let (directory, start) = &*self.rollup_directory(&section).await?;
+                let section = &section;
                 let mut reads = stream::iter(directory.ranges(plan.selection()))
                     .map(|range| self.rollup_chunks(section, start, range))
                     .buffered(READS_AT_ONCE);
@@ -199,7 +199,7 @@ impl BlockSource {
         let mut ids = ids.to_vec();
         ids.sort_unstable();
         let find = move |index: &BlockSearcher| {
-            Ok(Vec::from_iter(ids.iter().filter_map(|id| index.find(id))))
+            Ok(Vec::from_iter(ids.iter().filter_map(|id| index.traces().find(id))))
         };
         let ordinals = self.look_up(&self.borrow_index().await?, find).await?;
         Box::pin(self.fetch_traces(&ordinals, None)).await
@@ -209,7 +209,7 @@ impl BlockSource {
     async fn rollup_directory(
         &self,
         section: &Range<u64>,
-    ) -> Result<(Arc<RollupDirectory>, Bytes), QueryError> {
+    ) -> Result<Arc<(RollupDirectory, Bytes)>, QueryError> {
         let first =
             |length: u64| section.start..section.end.min(section.start.saturating_add(length));
         let load = self.retry_if_corrupt(|via| async move {
@@ -224,15 +224,9 @@ impl BlockSource {
                 (RollupDirectory::parse(&start.bytes).map_err(damaged)?, start.bytes.clone());
             self.write_disk_cache([start]);
             let size = directory.bytes() + bytes.len();
-            Ok(BlockCacheEntry {
-                cached: CachedPart::RollupDirectory(Arc::new(directory), bytes),
-                bytes: size,
-            })
+            Ok(((directory, bytes), size))
         });
-        match Box::pin(self.get_or_load_part(CachedPartKind::RollupDirectory, load)).await? {
-            CachedPart::RollupDirectory(directory, start) => Ok((directory, start)),
-            _ => Err(self.wrong_part_error()),
-        }
+        self.get_or_load_part(CachedPartKind::RollupDirectory, load).await
     }
 
     /// The chunks in a range of the rollup in `section`, which begins with the bytes `start`.
@@ -256,7 +250,7 @@ impl BlockSource {
             verify_chunks(&chunks.bytes).map_err(|error| self.corrupt("rollup", error.reason()))?;
             let bytes = chunks.bytes.clone();
             self.write_disk_cache([chunks]);
-            Ok(BlockCacheEntry { bytes: bytes.len(), cached: CachedPart::Section(bytes) })
+            Ok(bytes)
         });
         self.load_section(CachedPartKind::RollupChunks(range.start, range.end), load).await
     }
@@ -268,7 +262,7 @@ impl BlockSource {
             let raw =
                 self.compute(move || block.verify_section(SectionKind::Rollup, &packed)).await?;
             self.write_disk_cache([section]);
-            Ok(BlockCacheEntry { bytes: raw.len(), cached: CachedPart::Section(raw) })
+            Ok(raw)
         });
         self.load_section(CachedPartKind::Rollup, load).await
     }
@@ -276,12 +270,10 @@ impl BlockSource {
     async fn load_section(
         &self,
         part: CachedPartKind,
-        load: impl Future<Output = Result<BlockCacheEntry, QueryError>> + Send,
+        load: impl Future<Output = Result<Bytes, QueryError>> + Send,
     ) -> Result<Bytes, QueryError> {
-        match Box::pin(self.get_or_load_part(part, load)).await? {
-            CachedPart::Section(bytes) => Ok(bytes),
-            _ => Err(self.wrong_part_error()),
-        }
+        let load = load.map_ok(|section| (section.clone(), section.len()));
+        self.get_or_load_part(part, load).await.map(Arc::unwrap_or_clone)
     }
 
     /// The traces that are in the rollup, but do not count here.

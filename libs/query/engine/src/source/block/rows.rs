@@ -6,38 +6,78 @@ use clew_block::{BlockError, BlockSearcher, LookupResult, ParentLocation, RowCol
 use clew_model::TraceId;
 use clew_traceql::plan::{AnyFieldCondition, FieldCondition, Prefilter};
 
+use super::verified::VerifiedRowsCache;
 use crate::eval::structure::SpanParent;
+use crate::logs::JoinedLogs;
 use crate::select::candidate_trace::CandidateTrace;
 use crate::select::{FilterRows, RowIndex, TraceRows};
 use crate::split::split_set::SplitSet;
 
-impl RowIndex for BlockSearcher {
+/// The index of a block, as one operation sees it.
+pub(super) struct BlockIndex<'a> {
+    pub(super) index: &'a BlockSearcher,
+    /// What the pages have shown about rare strings and regular expressions.
+    known: Option<&'a VerifiedRowsCache>,
+    /// Deleted traces, which must stay hidden, in ascending order.
+    deleted: &'a [TraceId],
+}
+
+impl<'a> BlockIndex<'a> {
+    /// The index as it is stored, including deleted traces.
+    pub(super) const fn stored(index: &'a BlockSearcher) -> BlockIndex<'a> {
+        BlockIndex { index, known: None, deleted: &[] }
+    }
+
+    pub(super) const fn verified(
+        index: &'a BlockSearcher,
+        known: &'a VerifiedRowsCache,
+        deleted: &'a [TraceId],
+    ) -> BlockIndex<'a> {
+        BlockIndex { index, known: Some(known), deleted }
+    }
+
+    fn is_deleted(&self, id: &TraceId) -> bool {
+        self.deleted.binary_search(id).is_ok()
+    }
+}
+
+impl RowIndex for BlockIndex<'_> {
     fn lookup(&self, condition: &FieldCondition) -> Result<LookupResult, BlockError> {
-        BlockSearcher::lookup(self, condition)
+        match self.known {
+            Some(known) => known.lookup(self.index, condition),
+            None => self.index.lookup(condition),
+        }
     }
 
     fn lookup_any_field(&self, condition: &AnyFieldCondition) -> Result<LookupResult, BlockError> {
-        BlockSearcher::lookup_any_field(self, condition)
+        match self.known {
+            Some(known) => known.lookup_any_field(self.index, condition),
+            None => self.index.lookup_any_field(condition),
+        }
     }
 
     fn lookup_resources(&self, conditions: &[&Prefilter]) -> Result<LookupResult, BlockError> {
-        BlockSearcher::lookup_resources(self, conditions)
+        self.index.lookup_resources(conditions)
     }
 
     fn rows_with_several_events(&self) -> Result<RowSet, BlockError> {
-        BlockSearcher::rows_with_several_events(self)
+        self.index.rows_with_several_events()
+    }
+
+    fn logs(&self) -> Option<&JoinedLogs> {
+        self.known?.logs.as_deref()
     }
 
     fn filter(&self, condition: &FieldCondition, rows: &mut RowSet) -> Option<bool> {
-        BlockSearcher::filter(self, condition, rows)
+        self.index.filter(condition, rows)
     }
 
     fn has_zipkin_spans(&self) -> bool {
-        BlockSearcher::has_zipkin_spans(self)
+        self.index.has_zipkin_spans()
     }
 
     fn trace_count(&self) -> u32 {
-        u32::try_from(self.traces().entries().len()).unwrap_or(u32::MAX)
+        u32::try_from(self.index.traces().entries().len()).unwrap_or(u32::MAX)
     }
 
     fn traces_with_rows(&self, rows: &RowSet) -> RowSet {
@@ -45,34 +85,35 @@ impl RowIndex for BlockSearcher {
         if rows.is_empty() {
             return RowSet::new();
         }
-        RowSet::from_ascending(&self.traces().traces_of_rows(rows.to_vec().into_iter()))
+        RowSet::from_ascending(&self.index.traces().traces_of_rows(rows.to_vec().into_iter()))
     }
 
     fn candidate(&self, ordinal: u32) -> Option<CandidateTrace> {
-        Some(CandidateTrace::new(ordinal, &self.traces().get(ordinal)?.extent()))
+        let candidate = CandidateTrace::new(ordinal, &self.index.traces().get(ordinal)?.extent());
+        (!self.is_deleted(&candidate.id)).then_some(candidate)
     }
 
     fn add_rows(&self, ordinal: u32, rows: &mut RowSet) {
-        if let Some(trace) = self.traces().get(ordinal) {
+        if let Some(trace) = self.index.traces().get(ordinal) {
             rows.insert_range(trace.rows());
         }
     }
 
     fn rows_of_traces(&self, ordinals: &RowSet) -> RowSet {
-        RowSet::from_ascending(&list_rows(self, ordinals))
+        RowSet::from_ascending(&list_rows(self.index, ordinals))
     }
 
     fn has_row(&self, ordinal: u32, rows: &RowSet) -> bool {
-        let trace = self.traces().get(ordinal);
+        let trace = self.index.traces().get(ordinal);
         trace.is_some_and(|trace| rows.range(trace.rows()).next().is_some())
     }
 
     fn ordinals_by_start(&self) -> Option<&[u32]> {
-        Some(self.traces().ordinals_by_start())
+        Some(self.index.traces().ordinals_by_start())
     }
 
     fn find(&self, id: &TraceId) -> Option<u32> {
-        self.traces().find(id)
+        if self.is_deleted(id) { None } else { self.index.traces().find(id) }
     }
 
     /// Most split traces are in other blocks, so the two sorted lists of IDs are intersected first.
@@ -80,42 +121,46 @@ impl RowIndex for BlockSearcher {
         if split.is_empty() {
             return Vec::new();
         }
-        let traces = self.traces();
-        traces.filter_present(split.ids()).iter().filter_map(|id| traces.find(id)).collect()
+        let present = self.index.traces().filter_present(split.ids());
+        present.iter().filter_map(|id| self.find(id)).collect()
+    }
+
+    fn hidden(&self) -> Vec<u32> {
+        self.deleted.iter().filter_map(|id| self.index.traces().find(id)).collect()
     }
 
     fn columns(&self) -> Box<dyn RowColumns + '_> {
-        Box::new(self)
+        Box::new(self.index)
     }
 
     /// A block contains every span once, in canonical order.
     fn trace_rows(&self, ordinal: u32) -> Option<Box<dyn TraceRows + '_>> {
-        let rows = self.traces().get(ordinal)?.rows();
-        Some(Box::new(BlockTrace { index: self, rows }))
+        let rows = self.index.traces().get(ordinal)?.rows();
+        Some(Box::new(BlockTrace { index: self.index, rows }))
     }
 
     fn require(&self, rows: &[u32]) {
-        BlockSearcher::columns(self).require(rows);
+        self.index.columns().require(rows);
     }
 
     fn require_traces(&self, ordinals: &RowSet) {
-        RowIndex::require(self, &list_rows(self, ordinals));
+        self.require(&list_rows(self.index, ordinals));
     }
 
     fn is_missing_index_parts(&self) -> bool {
-        BlockSearcher::is_missing_parts(self)
+        self.index.is_missing_parts()
     }
 
     fn duration(&self, row: u32) -> Option<u64> {
-        BlockSearcher::columns(self).duration(row)
+        self.index.columns().duration(row)
     }
 
     fn span_id(&self, row: u32) -> Option<[u8; 8]> {
-        BlockSearcher::columns(self).span_id(row)
+        self.index.columns().span_id(row)
     }
 
     fn start_end(&self, row: u32) -> Option<(u64, u64)> {
-        self.row_start_end(row)
+        self.index.row_start_end(row)
     }
 }
 
@@ -160,19 +205,19 @@ impl TraceRows for BlockTrace<'_> {
     }
 
     fn parent(&self, position: u32) -> SpanParent {
-        self.locate(BlockSearcher::columns(self.index).parent(self.row(position)))
+        self.locate(self.index.columns().parent(self.row(position)))
     }
 
     fn parents(&self) -> Vec<SpanParent> {
-        let parents = BlockSearcher::columns(self.index).parents(self.rows.clone());
+        let parents = self.index.columns().parents(self.rows.clone());
         parents.map(|parent| self.locate(parent)).collect()
     }
 
     fn span_id(&self, position: u32) -> Option<[u8; 8]> {
-        BlockSearcher::columns(self.index).span_id(self.row(position))
+        self.index.columns().span_id(self.row(position))
     }
 
     fn absent_parent(&self, position: u32) -> Option<[u8; 8]> {
-        BlockSearcher::columns(self.index).absent_parent(self.row(position))
+        self.index.columns().absent_parent(self.row(position))
     }
 }

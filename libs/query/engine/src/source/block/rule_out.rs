@@ -41,8 +41,7 @@ impl BlockSource {
         &self,
         selection: &TraceSelection,
     ) -> Result<bool, QueryError> {
-        let is_worth_it =
-            self.tail_parts().is_some() && self.cached(CachedPartKind::Resources).is_none();
+        let is_worth_it = self.tail_parts().is_some() && !self.is_cached(CachedPartKind::Resources);
         let Some(values) = required_values(&selection.fragment.spans).filter(|_| is_worth_it)
         else {
             return Ok(false);

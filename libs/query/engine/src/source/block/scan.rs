@@ -7,10 +7,9 @@ use std::sync::atomic::Ordering::Relaxed;
 use bytes::Bytes;
 use clew_block::{Block, BlockError, BlockSearcher, LookupResult, PageEntry, PageScanner, RowSet};
 use clew_model::TimeRange;
-use futures::future::try_join_all;
 use futures::stream::{self, StreamExt, TryStreamExt};
 
-use super::cache::{BlockCacheEntry, CachedPart, CachedPartKind};
+use super::cache::CachedPartKind;
 use super::index::BorrowedIndex;
 use super::pages::slice_range;
 use super::reader::BlockSource;
@@ -156,9 +155,9 @@ impl BlockSource {
         let _permit = self.step.page_budget.acquire(run_bytes(run)).await?;
         let (mut pages, mut missing) = (Vec::new(), Vec::new());
         for (number, page) in run {
-            match self.cached(CachedPartKind::PackedPage(*number)) {
-                Some(CachedPart::Section(bytes)) => pages.push((page.clone(), bytes)),
-                _ => missing.push((*number, page.clone())),
+            match self.cached::<Bytes>(CachedPartKind::PackedPage(*number)) {
+                Some(bytes) => pages.push((page.clone(), Bytes::clone(&bytes))),
+                None => missing.push((*number, page.clone())),
             }
         }
         let read = self.read_packed_pages(&missing, via).await?;
@@ -179,8 +178,7 @@ impl BlockSource {
         let (results, admitted) = self.compute(work).await?;
         self.write_disk_cache(read);
         for (number, bytes) in admitted {
-            let entry = BlockCacheEntry { bytes: bytes.len(), cached: CachedPart::Section(bytes) };
-            self.cache_part(CachedPartKind::PackedPage(number), entry);
+            self.cache_section(CachedPartKind::PackedPage(number), bytes);
         }
         Ok(results)
     }
@@ -195,12 +193,7 @@ impl BlockSource {
         if self.reader.bucket.is_local() {
             return self.read_all(&ranges, via).await;
         }
-        let on_disk = match via {
-            ReadPath::Disk if self.reader.disk.is_some() => {
-                try_join_all(ranges.iter().map(|range| self.read_disk_cache(range))).await?
-            }
-            _ => vec![None; ranges.len()],
-        };
+        let on_disk = self.read_cached_ranges(&ranges, via).await?;
         let missing = ranges.iter().zip(&on_disk).filter(|(_, bytes)| bytes.is_none());
         let whole = missing.map(|(range, _)| range.clone()).reduce(|all, next| all.start..next.end);
         let whole = whole.unwrap_or_default();

@@ -10,7 +10,8 @@ use clew_block::{
 use clew_model::TimeRange;
 use clew_traceql::plan::{AnyFieldCondition, FieldCondition, Prefilter, ValuePredicate};
 
-use super::verified::{VerifiedIndex, VerifiedRowsCache, visit_conditions};
+use super::rows::BlockIndex;
+use super::verified::{VerifiedRowsCache, visit_conditions};
 use crate::select::candidates::TraceSelection;
 use crate::select::{RowIndex, candidates};
 
@@ -147,10 +148,12 @@ impl ScanPlan {
         period: TimeRange,
     ) -> Result<ScanPlan, BlockError> {
         let mut plan = ScanPlan::default();
-        let of_parts = selection.split_condition(index).filter(|_| index.has_zipkin_spans());
+        let of_parts = selection
+            .split_condition(&BlockIndex::stored(index))
+            .filter(|_| index.has_zipkin_spans());
         for prefilter in prefilters(selection).chain(of_parts) {
             if plan.add_conditions(index, prefilter)? {
-                let tree = plan.look_up(&VerifiedIndex::new(index, &known, &[]), prefilter)?;
+                let tree = plan.look_up(&BlockIndex::verified(index, &known, &[]), prefilter)?;
                 plan.filters.push(tree);
             }
         }
@@ -160,7 +163,7 @@ impl ScanPlan {
             known.scanned.clone_from(&plan.conditions);
             known.any_fields.clone_from(&plan.any_fields);
             within =
-                Some(candidate_trace_rows(&VerifiedIndex::new(index, &known, &[]), selection)?);
+                Some(candidate_trace_rows(&BlockIndex::verified(index, &known, &[]), selection)?);
         }
         let mut needed = vec![RowSet::new(); plan.conditions.len()];
         for filter in &plan.filters {

@@ -12,6 +12,7 @@ use clew_proto::tempopb::Span;
 
 use super::pages::{DecodedPages, group_for_decoding};
 use super::reader::BlockSource;
+use super::rows::BlockIndex;
 use super::shown_rows::{ShownRows, ShownValueSource};
 use crate::QueryError;
 use crate::plan::SearchPlan;
@@ -42,7 +43,7 @@ impl BlockSource {
             let (matches, ordinals) = (Arc::clone(matches), ordinals.to_vec());
             move |index: &BlockSearcher| {
                 let mut traces =
-                    RowResults::new(&mut BlockResults(index), &plan, &matches, &ordinals)?;
+                    RowResults::new(&mut BlockIndex::stored(index), &plan, &matches, &ordinals)?;
                 let shown = ShownRows::look_up(
                     ShownValueSource { block: &block, index, plan: &plan, texts: &texts },
                     std::mem::take(&mut traces.shown_rows),
@@ -100,17 +101,15 @@ impl IndexedResults {
         plan: &SearchPlan,
     ) -> Result<Vec<FoundTrace>, BlockError> {
         let IndexedResults { mut traces, shown, mut read } = self;
-        traces.entries(&mut BlockResults(index), |at| {
+        traces.entries(&mut BlockIndex::stored(index), |at| {
             Ok(shown.span(at, plan).or_else(|| read.remove(shown.rows().get(at)?)))
         })
     }
 }
 
-struct BlockResults<'a>(&'a BlockSearcher);
-
-impl ResultSource for BlockResults<'_> {
+impl ResultSource for BlockIndex<'_> {
     fn index(&self) -> &dyn RowIndex {
-        self.0
+        self
     }
 
     /// The rows of a block are in canonical order.
@@ -121,7 +120,7 @@ impl ResultSource for BlockResults<'_> {
         count: usize,
         rows: &mut Vec<u32>,
     ) -> usize {
-        let Some(trace) = self.0.traces().get(ordinal) else { return 0 };
+        let Some(trace) = self.index.traces().get(ordinal) else { return 0 };
         let mut matched = 0;
         for row in matches.range(trace.rows()) {
             rows.extend((matched < count).then_some(row));
@@ -131,7 +130,7 @@ impl ResultSource for BlockResults<'_> {
     }
 
     fn summary(&mut self, ordinal: u32) -> Option<(TraceSummary, u64)> {
-        let traces = self.0.traces();
+        let traces = self.index.traces();
         Some((traces.get(ordinal)?.summary(), traces.weight(ordinal)))
     }
 }

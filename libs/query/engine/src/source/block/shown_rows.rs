@@ -14,7 +14,7 @@ use clew_traceql::plan::{AttributeScope, Intrinsic, ScopedField};
 use clew_traceql::value::Static;
 use clew_traceql::{FieldCondition, FieldRef, ValuePredicate};
 
-use super::verified_rows::VerifiedRows;
+use super::verified::VerifiedRows;
 use crate::eval::trace_view::{any_value_message, kind_from_code, status_from_code};
 use crate::plan::{ProjectedField, SearchPlan};
 use crate::search::trace_match::{shown_value, to_any_value};

@@ -10,8 +10,9 @@ use clew_model::{TimeRange, Trace, TraceId};
 use clew_rollup::RollupOptions;
 use rustc_hash::FxBuildHasher;
 
-use super::cache::{BlockCacheEntry, CachedPart, CachedPartKind};
+use super::cache::CachedPartKind;
 use super::reader::BlockSource;
+use super::rows::BlockIndex;
 use crate::rollup::{SourceSpanTrees, decoded_span_tree, find_span_trees};
 use crate::select::RowIndex;
 use crate::{CandidateTrace, QueryError, SplitSet};
@@ -22,6 +23,11 @@ const SPANS_PER_DECODED_TRACE: u64 = 2_048;
 
 /// Number of traces that are decoded at a time.
 const DECODED_TRACES_MAX: usize = 64;
+
+struct CachedSpanTrees {
+    ids: Arc<[TraceId]>,
+    trees: SourceSpanTrees,
+}
 
 impl BlockSource {
     /// Those of the traces that are in the block, even if they were deleted. With a `range`, only
@@ -41,6 +47,7 @@ impl BlockSource {
             return Ok(Vec::new());
         }
         let find = move |index: &BlockSearcher| {
+            let index = BlockIndex::stored(index);
             let here = ids.iter().filter_map(|id| index.candidate(index.find(id)?));
             Ok(here.filter(|trace| is_near(trace.start, trace.end)).collect())
         };
@@ -118,7 +125,9 @@ impl BlockSource {
             return Ok(found);
         }
         let (wanted, counting) = (Arc::clone(&ids), options.clone());
-        let find = move |index: &BlockSearcher| find_span_trees(index, &wanted, &counting);
+        let find = move |index: &BlockSearcher| {
+            find_span_trees(&BlockIndex::stored(index), &wanted, &counting)
+        };
         let found = self.look_up(&self.borrow_index().await?, find).await?;
         self.cache_span_trees(ids, &options, &found);
         Ok(found)
@@ -129,10 +138,8 @@ impl BlockSource {
         ids: &[TraceId],
         options: &RollupOptions,
     ) -> Option<SourceSpanTrees> {
-        match self.cached(span_trees_part(ids, options))? {
-            CachedPart::SpanTrees(of, found) if *of == *ids => Some(found),
-            _ => None,
-        }
+        let cached = self.cached::<CachedSpanTrees>(span_trees_part(ids, options))?;
+        (*cached.ids == *ids).then(|| cached.trees.clone())
     }
 
     fn cache_span_trees(
@@ -142,10 +149,7 @@ impl BlockSource {
         found: &SourceSpanTrees,
     ) {
         let (part, bytes) = (span_trees_part(&ids, options), found.bytes() + size_of_val(&*ids));
-        self.cache_part(
-            part,
-            BlockCacheEntry { cached: CachedPart::SpanTrees(ids, found.clone()), bytes },
-        );
+        self.cache_part(part, Arc::new(CachedSpanTrees { ids, trees: found.clone() }), bytes);
     }
 }
 

@@ -6,8 +6,7 @@ use std::collections::BTreeSet;
 use std::hash::BuildHasher;
 use std::sync::Arc;
 
-use clew_block::{BlockError, BlockSearcher, IndexPart, LookupResult, RowColumns, RowSet};
-use clew_model::TraceId;
+use clew_block::{BlockError, BlockSearcher, IndexPart, LookupResult};
 use clew_traceql::plan::{
     AnyFieldCondition, AttributeScope, FieldCondition, Prefilter, ScopedField, ValuePredicate,
 };
@@ -16,18 +15,14 @@ use clew_traceql::value::Static;
 use parking_lot::Mutex;
 use rustc_hash::FxBuildHasher;
 
-use super::cache::{BlockCacheEntry, CachedPart, CachedPartKind};
+use super::cache::CachedPartKind;
 use super::index::BorrowedIndex;
 use super::pages::decoded_page_bytes;
 use super::reader::BlockSource;
 use super::scan_plan::{AnyFieldRows, ConditionRows, prefilters};
-use super::verified_rows::VerifiedRows;
 use crate::QueryError;
 use crate::logs::JoinedLogs;
-use crate::select::candidate_trace::CandidateTrace;
 use crate::select::candidates::TraceSelection;
-use crate::select::{RowIndex, TraceRows};
-use crate::split::split_set::SplitSet;
 
 /// Maximum number of pages that are read for one selection. If there are more, traces are evaluated
 /// one by one.
@@ -36,12 +31,12 @@ const PAGES_MAX: usize = 32;
 /// Maximum number of lookups that one operation remembers.
 const VALUES_MAX: usize = 16;
 
-/// An index that knows what the pages have shown about rare strings and regular expressions.
-pub(super) struct VerifiedIndex<'a> {
-    index: &'a BlockSearcher,
-    known: &'a VerifiedRowsCache,
-    /// Deleted traces, which must stay hidden, in ascending order.
-    deleted: &'a [TraceId],
+/// The rows in which a span attribute has a given string value.
+#[derive(Debug, Clone)]
+pub(super) struct VerifiedRows {
+    pub(super) name: Arc<str>,
+    pub(super) text: Arc<str>,
+    pub(super) rows: Vec<u32>,
 }
 
 /// The lookups that one operation has verified or repeated in a block.
@@ -62,6 +57,47 @@ impl VerifiedRowsCache {
         logs: Option<Arc<JoinedLogs>>,
     ) -> VerifiedRowsCache {
         VerifiedRowsCache { texts, logs, ..VerifiedRowsCache::default() }
+    }
+
+    /// Like the lookup of the index, with what the pages have shown.
+    pub(super) fn lookup(
+        &self,
+        index: &BlockSearcher,
+        condition: &FieldCondition,
+    ) -> Result<LookupResult, BlockError> {
+        if let Some(scanned) = self.scanned.iter().find(|known| known.is_for(condition)) {
+            return Ok(scanned.found.clone());
+        }
+        let ValuePredicate::Equals(value) = &condition.test else {
+            return index.lookup(condition);
+        };
+        let (field, value, mut values) =
+            (&condition.field, LabelValue(value.clone()), self.values.lock());
+        if let Some((.., found)) = values.iter().find(|known| known.0 == *field && known.1 == value)
+        {
+            return Ok(found.clone());
+        }
+        let verified = attribute_and_text(condition)
+            .and_then(|(name, text)| self.texts.iter().find(|known| known.is_for(name, text)));
+        let found = match verified {
+            Some(verified) => index.lookup_verified(condition, &verified.rows)?,
+            None => index.lookup(condition)?,
+        };
+        if values.len() < VALUES_MAX && !index.is_missing_parts() {
+            values.push((field.clone(), value, found.clone()));
+        }
+        Ok(found)
+    }
+
+    pub(super) fn lookup_any_field(
+        &self,
+        index: &BlockSearcher,
+        condition: &AnyFieldCondition,
+    ) -> Result<LookupResult, BlockError> {
+        match self.any_fields.iter().find(|known| known.is_for(condition)) {
+            Some(known) => Ok(known.rows(&self.scanned)),
+            None => index.lookup_any_field(condition),
+        }
     }
 }
 
@@ -85,19 +121,16 @@ impl BlockSource {
             self.load_parts(index, index.search.take_missing_parts()).await?;
         };
         let mut known = VerifiedRowsCache::default();
-        to_verify.retain(|(text, _)| match self.cached(text.part()) {
-            Some(CachedPart::Text(cached)) if cached.is_for(&text.name, &text.text) => {
-                known.texts.push(cached);
+        to_verify.retain(|(text, _)| match self.cached::<VerifiedRows>(text.part()) {
+            Some(cached) if cached.is_for(&text.name, &text.text) => {
+                known.texts.push(Arc::unwrap_or_clone(cached));
                 false
             }
             _ => true,
         });
         for text in self.read_texts(index, selection, to_verify).await? {
             let bytes = text.name.len() + text.text.len() + size_of_val(&*text.rows);
-            self.cache_part(
-                text.part(),
-                BlockCacheEntry { cached: CachedPart::Text(text.clone()), bytes },
-            );
+            self.cache_part(text.part(), Arc::new(text.clone()), bytes);
             known.texts.push(text);
         }
         Ok(known)
@@ -122,12 +155,9 @@ impl BlockSource {
         let parts = self.load_parts(index, index.search.take_missing_parts());
         let (pages, ()) = futures::try_join!(self.pages(&block, numbers), parts)?;
         for (number, page) in &pages {
-            let (Ok(number), opened) = (u32::try_from(*number), page.columns_part()) else {
-                continue;
-            };
-            let entry =
-                BlockCacheEntry { bytes: opened.memory_bytes(), cached: CachedPart::Index(opened) };
-            self.cache_part(CachedPartKind::Index(IndexPart::Columns(number)), entry);
+            if let Ok(number) = u32::try_from(*number) {
+                self.cache_index_part(IndexPart::Columns(number), page.columns_part());
+            }
         }
         let verify = move || {
             let verified = to_verify.into_iter().map(|(mut verified, mut numbers)| {
@@ -174,16 +204,6 @@ fn texts_to_verify(index: &BlockSearcher, selection: &TraceSelection) -> TextsTo
     to_verify
 }
 
-impl<'a> VerifiedIndex<'a> {
-    pub(super) const fn new(
-        index: &'a BlockSearcher,
-        known: &'a VerifiedRowsCache,
-        deleted: &'a [TraceId],
-    ) -> VerifiedIndex<'a> {
-        VerifiedIndex { index, known, deleted }
-    }
-}
-
 impl VerifiedRows {
     fn part(&self) -> CachedPartKind {
         CachedPartKind::Text(FxBuildHasher.hash_one((&self.name, &self.text)))
@@ -212,138 +232,5 @@ pub(super) fn visit_conditions(prefilter: &Prefilter, found: &mut dyn FnMut(&Fie
         Prefilter::And(parts) | Prefilter::Or(parts) => {
             parts.iter().for_each(|part| visit_conditions(part, found));
         }
-    }
-}
-
-impl RowIndex for VerifiedIndex<'_> {
-    fn lookup(&self, condition: &FieldCondition) -> Result<LookupResult, BlockError> {
-        if let Some(scanned) = self.known.scanned.iter().find(|known| known.is_for(condition)) {
-            return Ok(scanned.found.clone());
-        }
-        let ValuePredicate::Equals(value) = &condition.test else {
-            return self.index.lookup(condition);
-        };
-        let (field, value, mut values) =
-            (&condition.field, LabelValue(value.clone()), self.known.values.lock());
-        if let Some((.., found)) = values.iter().find(|known| known.0 == *field && known.1 == value)
-        {
-            return Ok(found.clone());
-        }
-        let verified = attribute_and_text(condition).and_then(|(name, text)| {
-            self.known.texts.iter().find(|known| known.is_for(name, text))
-        });
-        let found = match verified {
-            Some(verified) => self.index.lookup_verified(condition, &verified.rows)?,
-            None => self.index.lookup(condition)?,
-        };
-        if values.len() < VALUES_MAX && !self.index.is_missing_parts() {
-            values.push((field.clone(), value, found.clone()));
-        }
-        Ok(found)
-    }
-
-    fn lookup_any_field(&self, condition: &AnyFieldCondition) -> Result<LookupResult, BlockError> {
-        match self.known.any_fields.iter().find(|known| known.is_for(condition)) {
-            Some(known) => Ok(known.rows(&self.known.scanned)),
-            None => self.index.lookup_any_field(condition),
-        }
-    }
-
-    fn lookup_resources(&self, conditions: &[&Prefilter]) -> Result<LookupResult, BlockError> {
-        self.index.lookup_resources(conditions)
-    }
-
-    fn rows_with_several_events(&self) -> Result<RowSet, BlockError> {
-        self.index.rows_with_several_events()
-    }
-
-    fn logs(&self) -> Option<&JoinedLogs> {
-        self.known.logs.as_deref()
-    }
-
-    fn filter(&self, condition: &FieldCondition, rows: &mut RowSet) -> Option<bool> {
-        RowIndex::filter(self.index, condition, rows)
-    }
-
-    fn has_zipkin_spans(&self) -> bool {
-        self.index.has_zipkin_spans()
-    }
-
-    fn trace_count(&self) -> u32 {
-        RowIndex::trace_count(self.index)
-    }
-
-    fn traces_with_rows(&self, rows: &RowSet) -> RowSet {
-        RowIndex::traces_with_rows(self.index, rows)
-    }
-
-    fn candidate(&self, ordinal: u32) -> Option<CandidateTrace> {
-        let candidate = RowIndex::candidate(self.index, ordinal)?;
-        self.deleted.binary_search(&candidate.id).is_err().then_some(candidate)
-    }
-
-    fn add_rows(&self, ordinal: u32, rows: &mut RowSet) {
-        RowIndex::add_rows(self.index, ordinal, rows);
-    }
-
-    fn rows_of_traces(&self, ordinals: &RowSet) -> RowSet {
-        self.index.rows_of_traces(ordinals)
-    }
-
-    fn has_row(&self, ordinal: u32, rows: &RowSet) -> bool {
-        RowIndex::has_row(self.index, ordinal, rows)
-    }
-
-    fn ordinals_by_start(&self) -> Option<&[u32]> {
-        RowIndex::ordinals_by_start(self.index)
-    }
-
-    fn find(&self, id: &TraceId) -> Option<u32> {
-        let is_deleted = self.deleted.binary_search(id).is_ok();
-        if is_deleted { None } else { RowIndex::find(self.index, id) }
-    }
-
-    fn find_all(&self, split: &SplitSet) -> Vec<u32> {
-        let mut ordinals = self.index.find_all(split);
-        if !self.deleted.is_empty() {
-            ordinals.retain(|ordinal| self.candidate(*ordinal).is_some());
-        }
-        ordinals
-    }
-
-    fn columns(&self) -> Box<dyn RowColumns + '_> {
-        RowIndex::columns(self.index)
-    }
-
-    fn hidden(&self) -> Vec<u32> {
-        self.deleted.iter().filter_map(|id| RowIndex::find(self.index, id)).collect()
-    }
-
-    fn trace_rows(&self, ordinal: u32) -> Option<Box<dyn TraceRows + '_>> {
-        RowIndex::trace_rows(self.index, ordinal)
-    }
-
-    fn require(&self, rows: &[u32]) {
-        BlockSearcher::columns(self.index).require(rows);
-    }
-
-    fn require_traces(&self, ordinals: &RowSet) {
-        self.index.require_traces(ordinals);
-    }
-
-    fn is_missing_index_parts(&self) -> bool {
-        BlockSearcher::is_missing_parts(self.index)
-    }
-
-    fn duration(&self, row: u32) -> Option<u64> {
-        RowIndex::duration(self.index, row)
-    }
-
-    fn span_id(&self, row: u32) -> Option<[u8; 8]> {
-        RowIndex::span_id(self.index, row)
-    }
-
-    fn start_end(&self, row: u32) -> Option<(u64, u64)> {
-        RowIndex::start_end(self.index, row)
     }
 }
