@@ -1,14 +1,13 @@
 //! The language as users know it: which queries are accepted, which are refused and why, and what
 //! filters find on a few known spans. One line per statement of the specification.
 
-use std::collections::BTreeMap;
-
 use clew_traceql::eval::Highlighter;
 use clew_traceql::{
-    AnyFieldCondition, AttributeScope, EvalError, Intrinsic, PATTERNS_MAX, Prefilter,
-    QUERY_BYTES_MAX, SpanFilter, SpanKind, SpanStatus, SpanValues, Static, parse, parse_field,
-    prefilter,
+    AnyFieldCondition, EvalError, Intrinsic, PATTERNS_MAX, Prefilter, QUERY_BYTES_MAX, SpanFilter,
+    SpanKind, SpanStatus, Static, parse, parse_field, prefilter,
 };
+
+use crate::laws::span::{Attributes, EventOrLink, Span};
 
 #[test]
 fn these_queries_are_accepted() {
@@ -107,118 +106,57 @@ fn single_fields_are_read() {
     }
 }
 
-/// Attributes by scope and name, intrinsics, events, links.
-#[derive(Default)]
-struct Span {
-    attributes: BTreeMap<(AttributeScope, &'static str), Static>,
-    intrinsics: BTreeMap<Intrinsic, Static>,
-    events: Vec<(&'static str, Vec<(&'static str, Static)>)>,
-    links: Vec<(&'static str, Vec<(&'static str, Static)>)>,
-    parent: BTreeMap<(AttributeScope, &'static str), Static>,
+fn attributes<const N: usize>(pairs: [(&str, Static); N]) -> Attributes {
+    pairs.map(|(name, value)| (name.to_owned(), value)).into()
 }
 
-impl SpanValues for Span {
-    fn attribute(&self, scope: AttributeScope, name: &str) -> Option<Static> {
-        let mut all = self.attributes.iter();
-        all.find(|((at, key), _)| *at == scope && *key == name).map(|(_, value)| value.clone())
-    }
+fn event(name: &str, attributes: Attributes) -> EventOrLink {
+    EventOrLink { attributes, intrinsics: vec![(Intrinsic::EventName, Static::string(name))] }
+}
 
-    fn intrinsic(&self, intrinsic: Intrinsic) -> Option<Static> {
-        self.intrinsics.get(&intrinsic).cloned()
-    }
-
-    fn event_count(&self) -> usize {
-        self.events.len()
-    }
-
-    fn event_attribute(&self, event: usize, name: &str) -> Option<Static> {
-        self.events[event].1.iter().find(|(key, _)| *key == name).map(|(_, value)| value.clone())
-    }
-
-    fn event_intrinsic(&self, event: usize, intrinsic: Intrinsic) -> Option<Static> {
-        (intrinsic == Intrinsic::EventName).then(|| Static::string(self.events[event].0))
-    }
-
-    fn link_count(&self) -> usize {
-        self.links.len()
-    }
-
-    fn link_attribute(&self, link: usize, name: &str) -> Option<Static> {
-        self.links[link].1.iter().find(|(key, _)| *key == name).map(|(_, value)| value.clone())
-    }
-
-    fn link_intrinsic(&self, link: usize, intrinsic: Intrinsic) -> Option<Static> {
-        (intrinsic == Intrinsic::LinkTraceId).then(|| Static::string(self.links[link].0))
-    }
-
-    fn parent_attribute(&self, scope: AttributeScope, name: &str) -> Option<Static> {
-        let mut all = self.parent.iter();
-        all.find(|((at, key), _)| *at == scope && *key == name).map(|(_, value)| value.clone())
-    }
-
-    fn visit_attributes(
-        &self,
-        scope: AttributeScope,
-        index: usize,
-        visit: &mut dyn FnMut(&str, Static),
-    ) {
-        let (_, pairs) = match scope {
-            AttributeScope::Event => &self.events[index],
-            AttributeScope::Link => &self.links[index],
-            _ => {
-                let in_scope = self.attributes.iter().filter(|((at, _), _)| *at == scope);
-                return in_scope.for_each(|((_, key), value)| visit(key, value.clone()));
-            }
-        };
-        pairs.iter().for_each(|(key, value)| visit(key, value.clone()));
-    }
+fn link(trace_id: &str, attributes: Attributes) -> EventOrLink {
+    EventOrLink { attributes, intrinsics: vec![(Intrinsic::LinkTraceId, Static::string(trace_id))] }
 }
 
 fn sample_span() -> Span {
     use Static::{Array, Bool, Duration, Float, Int};
     let text = Static::string;
-    let mut span = Span::default();
-    let attributes = [
-        (AttributeScope::Span, "int", Int(500)),
-        (AttributeScope::Span, "float", Float(0.5)),
-        (AttributeScope::Span, "text", text("hello\nworld")),
-        (AttributeScope::Span, "yes", Bool(true)),
-        (AttributeScope::Span, "no", Bool(false)),
-        (AttributeScope::Span, "both", text("span")),
-        (AttributeScope::Span, "texts", Array(vec![text("a"), text("b")])),
-        (AttributeScope::Span, "ints", Array(vec![Int(1), Int(5)])),
-        (AttributeScope::Span, "zero", Int(0)),
-        (AttributeScope::Resource, "both", text("resource")),
-        (AttributeScope::Resource, "service.name", text("shop")),
-        (AttributeScope::Instrumentation, "lib", text("otel")),
-    ];
-    for (scope, name, value) in attributes {
-        span.attributes.insert((scope, name), value);
+    Span {
+        span: attributes([
+            ("int", Int(500)),
+            ("float", Float(0.5)),
+            ("text", text("hello\nworld")),
+            ("yes", Bool(true)),
+            ("no", Bool(false)),
+            ("both", text("span")),
+            ("texts", Array(vec![text("a"), text("b")])),
+            ("ints", Array(vec![Int(1), Int(5)])),
+            ("zero", Int(0)),
+        ]),
+        resource: attributes([("both", text("resource")), ("service.name", text("shop"))]),
+        instrumentation: attributes([("lib", text("otel"))]),
+        intrinsics: vec![
+            (Intrinsic::Duration, Duration(2_000_000_000)),
+            (Intrinsic::TraceDuration, Duration(4_000_000_000)),
+            (Intrinsic::Name, text("GET /cart")),
+            (Intrinsic::Status, Static::Status(SpanStatus::Error)),
+            (Intrinsic::Kind, Static::Kind(SpanKind::Server)),
+            (Intrinsic::SpanId, text("00000000000000ab")),
+            (Intrinsic::TraceId, text("0000000000000000000000000000beef")),
+            (Intrinsic::RootName, text("checkout")),
+            (Intrinsic::RootService, text("frontend")),
+            (Intrinsic::NestedSetParent, Int(-1)),
+        ],
+        events: vec![
+            event("exception", attributes([("type", text("IO")), ("fatal", Bool(true))])),
+            event("retry", attributes([("type", text("net")), ("count", Int(3))])),
+        ],
+        links: vec![link("000000000000000000000000000000cd", attributes([("why", text("batch"))]))],
+        parent: Some((
+            attributes([("int", Int(7)), ("both", text("parent span"))]),
+            attributes([("both", text("parent resource")), ("service.name", text("gateway"))]),
+        )),
     }
-    span.intrinsics = BTreeMap::from([
-        (Intrinsic::Duration, Duration(2_000_000_000)),
-        (Intrinsic::TraceDuration, Duration(4_000_000_000)),
-        (Intrinsic::Name, text("GET /cart")),
-        (Intrinsic::Status, Static::Status(SpanStatus::Error)),
-        (Intrinsic::Kind, Static::Kind(SpanKind::Server)),
-        (Intrinsic::SpanId, text("00000000000000ab")),
-        (Intrinsic::TraceId, text("0000000000000000000000000000beef")),
-        (Intrinsic::RootName, text("checkout")),
-        (Intrinsic::RootService, text("frontend")),
-        (Intrinsic::NestedSetParent, Int(-1)),
-    ]);
-    span.events = vec![
-        ("exception", vec![("type", text("IO")), ("fatal", Bool(true))]),
-        ("retry", vec![("type", text("net")), ("count", Int(3))]),
-    ];
-    span.parent = BTreeMap::from([
-        ((AttributeScope::Span, "int"), Int(7)),
-        ((AttributeScope::Span, "both"), text("parent span")),
-        ((AttributeScope::Resource, "both"), text("parent resource")),
-        ((AttributeScope::Resource, "service.name"), text("gateway")),
-    ]);
-    span.links = vec![("000000000000000000000000000000cd", vec![("why", text("batch"))])];
-    span
 }
 
 fn matches(filter: &str, span: &Span) -> Result<bool, EvalError> {
@@ -242,8 +180,8 @@ fn these_filters_match_the_known_span() {
 #[test]
 fn an_attribute_named_like_the_wildcard_hides_the_others() {
     let mut span = sample_span();
-    span.attributes.insert((AttributeScope::Resource, "*"), Static::string("star"));
-    span.events[0].1.push(("*", Static::Int(1)));
+    span.resource.insert("*".to_owned(), Static::string("star"));
+    span.events[0].attributes.insert("*".to_owned(), Static::Int(1));
     for (filter, expected) in [
         ("{ resource.* = `star` }", true),
         ("{ resource.* = `shop` }", false),
@@ -311,8 +249,8 @@ fn some_filters_cannot_be_evaluated() {
 #[test]
 fn pairs_of_events_and_links_are_bounded() {
     let mut span = sample_span();
-    span.events = vec![("e", vec![]); 2000];
-    span.links = vec![("1", vec![]); 2000];
+    span.events = vec![event("e", Attributes::new()); 2000];
+    span.links = vec![link("1", Attributes::new()); 2000];
     let together = "{ event:name = \"x\" || link.why = \"y\" }";
     assert_eq!(
         matches(together, &span),

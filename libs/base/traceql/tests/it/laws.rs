@@ -6,7 +6,7 @@ use proptest::prelude::*;
 #[path = "../../../../../fuzz/src/traceql.rs"]
 mod entry;
 mod naive;
-mod span;
+pub(crate) mod span;
 mod tree;
 
 /// Text that is often nearly a query.

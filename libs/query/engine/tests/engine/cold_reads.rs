@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
-use clew_block::{BlockOptions, SpanTable, TablePrefix, write_block};
+use clew_block::{BlockOptions, SpanTable};
 use clew_bucket::faults::{FaultPlan, StorageFault};
 use clew_bucket::simulated::{SimulatedStore, StorageFaultRates};
 use clew_bucket::{Bucket, BucketOperation};
@@ -20,8 +20,7 @@ use clew_proto::query::v1::{Inspected, MetricsRequest, SearchRequest};
 use clew_runtime::{Deps, Process, Rng};
 use tokio::time::Instant;
 
-use super::failures::plan;
-use super::world::{meta, put_bytes};
+use super::fixture::{complete, encode_block, plan, put_bytes};
 
 const ROUND_TRIP: Duration = Duration::from_millis(200);
 const TRACE_SPANS: u64 = 4;
@@ -61,7 +60,7 @@ fn block_from_request(request: Vec<u8>) -> Vec<u8> {
     let mut table = SpanTable::new(1);
     table.push(&request.into()).unwrap();
     let options = BlockOptions { page_bytes: 64 << 10, rollup: None, ..BlockOptions::default() };
-    write_block(&[TablePrefix { table: &table, rows_max: u32::MAX }], &options, meta()).unwrap()
+    encode_block(&table, &options)
 }
 
 static MANY: LazyLock<Vec<Vec<u8>>> = LazyLock::new(|| {
@@ -151,12 +150,11 @@ impl SlowBucket {
     async fn search(&self, plan: &SearchPlan) -> SearchCost {
         let (sources, start) = (self.sources(), now());
         let search = Box::pin(self.engine.search(&sources, plan));
-        let outcome = self.deps.reads.run_root("tenant", search).await.unwrap();
-        assert!(outcome.failed.is_empty(), "{:?}", outcome.failed);
+        let response = complete(self.deps.reads.run_root("tenant", search).await.unwrap());
         SearchCost {
-            found: outcome.response.traces.iter().map(|found| found.start_unix_nanos - 1).collect(),
+            found: response.traces.iter().map(|found| found.start_unix_nanos - 1).collect(),
             round_trips: round_trips_since(start),
-            inspected: outcome.response.inspected.unwrap(),
+            inspected: response.inspected.unwrap(),
             reads: sources.iter().map(|source| source.reads()).collect(),
         }
     }
@@ -201,7 +199,7 @@ fn a_search_with_enough_new_matches_leaves_old_blocks_alone() {
 #[test]
 fn a_lookup_by_id_opens_64_blocks_at_once() {
     simulate(&MANY, |bucket| async move {
-        let id = clew_model::TraceId(u128::from(0x9e37_79b9_7f4a_7c15_u64).to_be_bytes());
+        let id = TraceId(u128::from(0x9e37_79b9_7f4a_7c15_u64).to_be_bytes());
         let start = now();
         let outcome = bucket.engine.fetch_traces(&bucket.sources(), &[id]).await.unwrap();
         assert_eq!(outcome.response.traces.len(), 1);
@@ -244,23 +242,13 @@ fn after_a_scan_without_a_match_other_blocks_are_not_sampled() {
 fn a_scan_skips_the_pages_that_the_rest_of_the_query_rules_out() {
     simulate(&LARGE, |mut bucket| async move {
         let part = part_of_id(10_000);
-        let (start_unix_nanos, end_unix_nanos) = (10_000, 10_008);
-        for request in [
-            SearchRequest {
-                query: format!("{{ name = `seldom` && {part} }}"),
-                ..Default::default()
-            },
-            SearchRequest {
-                query: format!("{{ name = `seldom` }} && {{ {part} }}"),
-                ..Default::default()
-            },
-            SearchRequest {
-                query: format!("{{ {part} }}"),
-                start_unix_nanos,
-                end_unix_nanos,
-                ..Default::default()
-            },
+        for (query, start_unix_nanos, end_unix_nanos) in [
+            (format!("{{ name = `seldom` && {part} }}"), 0, 0),
+            (format!("{{ name = `seldom` }} && {{ {part} }}"), 0, 0),
+            (format!("{{ {part} }}"), 10_000, 10_008),
         ] {
+            let request =
+                SearchRequest { query, start_unix_nanos, end_unix_nanos, ..Default::default() };
             bucket.cache = BlockCache::new(1 << 30);
             let plan = SearchPlan::from_request(&SearchRequest { limit: 20, ..request }).unwrap();
             assert_eq!(bucket.search(&plan).await.found, [10_000]);
@@ -356,7 +344,7 @@ fn a_scan_repeats_a_garbled_read_and_does_not_cache_it() {
 #[test]
 fn a_block_outside_of_the_range_is_only_opened_for_its_split_traces() {
     simulate(&MANY_PODS, |bucket| async move {
-        let request = clew_proto::query::v1::SearchRequest {
+        let request = SearchRequest {
             query: "{}".to_owned(),
             start_unix_nanos: 1_000,
             end_unix_nanos: 2_000,

@@ -15,8 +15,8 @@ use clew_model::{Trace, TraceId};
 use clew_proto::query::v1::FetchRequest;
 use clew_runtime::Deps;
 
-use super::failures::{ids, plan, table};
-use super::world::put_block;
+use super::failures::{ids, table};
+use super::fixture::{complete, plan, put_block};
 
 struct DiskFixture {
     directory: tempfile::TempDir,
@@ -61,18 +61,16 @@ impl DiskFixture {
     async fn run_queries(&self) -> QueryResults {
         let engine = QueryEngine::new(self.deps.tasks.clone(), QueryLimits::default());
         let sources = [self.start()];
-        let found = engine.search(&sources, &plan("{ !(name = ``) }", 5)).await.unwrap();
-        assert!(found.failed.is_empty(), "{:?}", found.failed);
+        let found = complete(engine.search(&sources, &plan("{ !(name = ``) }", 5)).await.unwrap());
         let wanted = FetchRequest {
             trace_ids: encode_ids(&[TraceId([7; 16])]).into(),
             ..FetchRequest::default()
         };
-        let fetched = engine.fetch(&sources, &wanted).await.unwrap();
-        assert!(fetched.failed.is_empty(), "{:?}", fetched.failed);
+        let fetched = complete(engine.fetch(&sources, &wanted).await.unwrap());
         self.deps.tasks.finish().await;
         QueryResults {
-            found: ids(&found.response),
-            traces: Trace::decode(&fetched.response.traces).unwrap().len(),
+            found: ids(&found),
+            traces: Trace::decode(&fetched.traces).unwrap().len(),
             reads: sources[0].reads(),
         }
     }

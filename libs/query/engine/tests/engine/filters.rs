@@ -2,7 +2,7 @@
 
 use proptest::prelude::*;
 
-use super::spans::{AttributeValue, Event, SpanModel, TraceModel};
+use super::spans::{AttributeValue, Event, SpanModel, TraceModel, word};
 use super::spellings::respelled;
 
 #[derive(Debug, Clone)]
@@ -168,7 +168,6 @@ fn passes(op: &str, value: &AttributeValue, wanted: &AttributeValue) -> bool {
 }
 
 fn leaf() -> impl Strategy<Value = FilterModel> {
-    let word = || prop::sample::select(vec!["x", "y", "xy", ""]).prop_map(str::to_owned);
     let attribute = || {
         prop::sample::select(vec![
             "span.a",
@@ -238,13 +237,7 @@ fn any_span_filters() -> impl Strategy<Value = FilterModel> {
         .prop_map(|(field, op, value)| FilterModel::Test(field, op, AttributeValue::Int(value)));
     let nil =
         (field(), any::<bool>()).prop_map(|(field, present)| FilterModel::Nil(field, present));
-    prop_oneof![3 => test, 1 => nil, 2 => leaf()].prop_recursive(2, 6, 3, |inner| {
-        prop_oneof![
-            inner.clone().prop_map(|inner| FilterModel::Not(Box::new(inner))),
-            prop::collection::vec(inner.clone(), 2..4).prop_map(FilterModel::And),
-            prop::collection::vec(inner, 2..4).prop_map(FilterModel::Or),
-        ]
-    })
+    combinations(prop_oneof![3 => test, 1 => nil, 2 => leaf()])
 }
 
 /// Event conditions are not negated, because it is a separate question what that means for spans
@@ -271,7 +264,13 @@ fn span_filters() -> impl Strategy<Value = FilterModel> {
 
 /// Filters on the fields that have columns or posting lists.
 pub fn column_filters() -> impl Strategy<Value = FilterModel> {
-    leaf().prop_recursive(2, 6, 3, |inner| {
+    combinations(leaf())
+}
+
+fn combinations(
+    leaves: impl Strategy<Value = FilterModel> + 'static,
+) -> impl Strategy<Value = FilterModel> {
+    leaves.prop_recursive(2, 6, 3, |inner| {
         prop_oneof![
             inner.clone().prop_map(|inner| FilterModel::Not(Box::new(inner))),
             prop::collection::vec(inner.clone(), 2..4).prop_map(FilterModel::And),

@@ -4,18 +4,12 @@
 use std::sync::Arc;
 
 use clew_block::SpanTable;
-use clew_bucket::Bucket;
-use clew_engine::{
-    BlockCache, BlockReader, MetricsPlan, PartialMetrics, QueryEngine, QueryLimits, SpanSource,
-    TableSource,
-};
+use clew_engine::{BlockCache, MetricsPlan, PartialMetrics, QueryEngine, QueryLimits, SpanSource};
 use clew_proto::query::v1::MetricsRequest;
-use clew_runtime::Deps;
 use clew_traceql::series::StepSeries;
 
-use super::run;
-use super::spans::{AttributeValue, SpanModel, TraceModel, encode, later_span};
-use super::world::put_block;
+use super::fixture::{Fixture, complete, put_block};
+use super::spans::{AttributeValue, SpanModel, encode, later_span};
 
 const TRACES: u8 = 40;
 const SPANS: u8 = 200;
@@ -38,8 +32,7 @@ fn table(b: fn(i64) -> i64) -> SpanTable {
                 b: Some(AttributeValue::Int(b(number))),
                 ..later_span()
             };
-            let trace = TraceModel { id: trace, spans: vec![span] };
-            table.push(&encode(&trace, &trace.spans[0])).unwrap();
+            table.push(&encode(trace, &span)).unwrap();
         }
     }
     table
@@ -54,77 +47,66 @@ async fn series(source: Arc<dyn SpanSource>, engine: &QueryEngine, query: &str) 
         ..MetricsRequest::default()
     };
     let plan = MetricsPlan::from_request(&request, 1_000_000).unwrap();
-    let outcome = engine.metrics(&[source], &plan).await.unwrap();
-    assert!(outcome.failed.is_empty(), "{:?}", outcome.failed);
     let mut sum = PartialMetrics::empty(&plan);
-    sum.merge(outcome.response).unwrap();
+    sum.merge(complete(engine.metrics(&[source], &plan).await.unwrap())).unwrap();
     sum.finish(100).unwrap()
 }
 
 /// The table as a head, as a block, and as a block that is read in parts.
 async fn sources(table: SpanTable) -> (QueryEngine, [Arc<dyn SpanSource>; 3]) {
-    let (deps, table) = (Deps::system(2), Arc::new(table));
-    let bucket = Bucket::memory(&deps);
-    let engine = QueryEngine::new(deps.tasks.clone(), QueryLimits::default());
-    let block = put_block(&bucket, "block", &table).await;
-    let reader = BlockReader::new(bucket, BlockCache::new(64 << 20), deps.tasks.clone());
-    let in_parts = reader.clone().with_parts_above(0);
-    let head: Arc<dyn SpanSource> =
-        Arc::new(TableSource::sealed("head", table, u32::MAX, deps.tasks));
-    (engine, [head, Arc::new(reader.source(block.clone())), Arc::new(in_parts.source(block))])
+    let fixture = Fixture::with(&BlockCache::new(64 << 20), QueryLimits::default());
+    let block = put_block(&fixture.bucket, "block", &table).await;
+    let sources = [fixture.head(table), fixture.open(block.clone()), fixture.open_in_parts(block)];
+    (fixture.engine, sources)
 }
 
-#[test]
-fn numbers_that_repeat_among_many_others_rank_first() {
+#[tokio::test]
+async fn numbers_that_repeat_among_many_others_rank_first() {
     let b = |number: i64| if number > 8_000 && number % 4 > 0 { -(number % 2) } else { number };
-    run(async {
-        let (engine, sources) = sources(table(b)).await;
-        for source in sources {
-            let compared = series(source, &engine, "{ } | compare({ false }, 2)").await;
-            let of_b = compared.iter().filter(|series| *series.labels[1].0 == *"span.b");
-            let first = of_b.take(2).map(|of| (of.labels[1].1.text(), of.values[0]));
-            assert_eq!(Vec::from_iter(first), [("-1".into(), 100.0), ("0".into(), 50.0)]);
-        }
-    });
+    let (engine, sources) = sources(table(b)).await;
+    for source in sources {
+        let compared = series(source, &engine, "{ } | compare({ false }, 2)").await;
+        let of_b = compared.iter().filter(|series| *series.labels[1].0 == *"span.b");
+        let first = of_b.take(2).map(|of| (of.labels[1].1.text(), of.values[0]));
+        assert_eq!(Vec::from_iter(first), [("-1".into(), 100.0), ("0".into(), 50.0)]);
+    }
 }
 
-#[test]
-fn unindexed_values_are_counted() {
-    run(async {
-        let (engine, sources) = sources(table(|number| number)).await;
-        let first = f64::from(SPANS) + 1.0;
-        let last = f64::from(SPANS) * (f64::from(TRACES) + 1.0);
-        for source in sources {
-            let name = Arc::clone(&source.info().name);
-            let run_query = |query: &'static str| series(Arc::clone(&source), &engine, query);
-            let by_text = run_query("{ } | count_over_time() by (span.a)").await;
-            assert_eq!(by_text.len(), ALL, "{name}");
-            assert!(by_text.iter().all(|series| series.values == [1.0]), "{name}");
-            let by_number = run_query("{ kind = client } | count_over_time() by (span.b)").await;
-            assert_eq!(by_number.len(), ALL / 2, "{name}");
-            let of_text = run_query("{ span.a = `1234` } | sum_over_time(span.b)").await;
-            assert_eq!(of_text[0].values, [1234.0], "{name}");
-            for (query, value) in [
-                ("{ } | min_over_time(span.b)", first),
-                ("{ } | max_over_time(span.b)", last),
-                ("{ } | avg_over_time(span.b)", f64::midpoint(first, last)),
-            ] {
-                assert_eq!(run_query(query).await[0].values, [value], "{name}: {query}");
-            }
-            let compared = run_query("{ } | compare({ span.b > 4000 })").await;
-            let total = |side: &str| {
-                let is_it = |series: &&StepSeries| {
-                    let labels = series.labels.iter();
-                    let attributes: Vec<_> =
-                        labels.map(|(name, value)| (&**name, value.text())).collect();
-                    attributes == [("__meta_type", side.into()), ("span.a", "nil".into())]
-                };
-                compared.iter().find(is_it).unwrap().values[0]
-            };
-            assert_eq!(total("selection_total"), last - 4000.0, "{name}");
-            assert_eq!(total("baseline_total"), 4000.0 - first + 1.0, "{name}");
-            let left_out = |series: &StepSeries| *series.labels[0].0 == *"__meta_error";
-            assert!(compared.iter().any(left_out), "{name}: it says that values are left out");
+#[tokio::test]
+async fn unindexed_values_are_counted() {
+    let (engine, sources) = sources(table(|number| number)).await;
+    let first = f64::from(SPANS) + 1.0;
+    let last = f64::from(SPANS) * (f64::from(TRACES) + 1.0);
+    for source in sources {
+        let name = Arc::clone(&source.info().name);
+        let run_query = |query: &'static str| series(Arc::clone(&source), &engine, query);
+        let by_text = run_query("{ } | count_over_time() by (span.a)").await;
+        assert_eq!(by_text.len(), ALL, "{name}");
+        assert!(by_text.iter().all(|series| series.values == [1.0]), "{name}");
+        let by_number = run_query("{ kind = client } | count_over_time() by (span.b)").await;
+        assert_eq!(by_number.len(), ALL / 2, "{name}");
+        let of_text = run_query("{ span.a = `1234` } | sum_over_time(span.b)").await;
+        assert_eq!(of_text[0].values, [1234.0], "{name}");
+        for (query, value) in [
+            ("{ } | min_over_time(span.b)", first),
+            ("{ } | max_over_time(span.b)", last),
+            ("{ } | avg_over_time(span.b)", f64::midpoint(first, last)),
+        ] {
+            assert_eq!(run_query(query).await[0].values, [value], "{name}: {query}");
         }
-    });
+        let compared = run_query("{ } | compare({ span.b > 4000 })").await;
+        let total = |side: &str| {
+            let is_it = |series: &&StepSeries| {
+                let labels = series.labels.iter();
+                let attributes: Vec<_> =
+                    labels.map(|(name, value)| (&**name, value.text())).collect();
+                attributes == [("__meta_type", side.into()), ("span.a", "nil".into())]
+            };
+            compared.iter().find(is_it).unwrap().values[0]
+        };
+        assert_eq!(total("selection_total"), last - 4000.0, "{name}");
+        assert_eq!(total("baseline_total"), 4000.0 - first + 1.0, "{name}");
+        let left_out = |series: &StepSeries| *series.labels[0].0 == *"__meta_error";
+        assert!(compared.iter().any(left_out), "{name}: it says that values are left out");
+    }
 }

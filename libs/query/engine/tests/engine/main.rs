@@ -8,10 +8,10 @@ mod counting_source;
 mod disk;
 mod failures;
 mod filters;
+mod fixture;
 mod high_cardinality;
 mod large;
 mod metrics;
-
 mod pipelines;
 mod projections;
 mod resources;

@@ -15,7 +15,7 @@ use proptest::prelude::*;
 use super::filters::field_value;
 use super::pipelines::{PipelineModel, format_value, stages, to_static};
 use super::run;
-use super::search::tight;
+use super::search::limits;
 use super::spans::{AttributeValue, SpanModel, TraceModel};
 use super::world::{Layout, World, layouts};
 
@@ -306,9 +306,8 @@ proptest! {
             weight_attribute: query.attribute.to_owned(),
             ..MetricsRequest::default()
         };
-        let limits = if small_steps { tight() } else { QueryLimits::default() };
         let series = run(async {
-            World::build(&layout, limits).await.metrics(&request).await.unwrap()
+            World::build(&layout, limits(small_steps)).await.metrics(&request).await.unwrap()
         });
         check_exemplars(&query, exemplars, &layout, &series);
         let (found, expected) = (to_expected_series(series), query.expected(&layout));

@@ -3,16 +3,15 @@
 
 #![allow(clippy::cast_precision_loss, clippy::cast_possible_wrap, reason = "small numbers")]
 
-use clew_engine::QueryLimits;
 use clew_proto::query::v1::{FoundTrace, SearchRequest};
 use clew_proto::tempopb::SpanSet;
 use clew_test_features::sampled_cases;
 use clew_traceql::value::Static;
 use proptest::prelude::*;
 
-use super::filters::{FilterModel, filters, find_parent};
+use super::filters::{FilterModel, field_value, filters, find_parent};
 use super::run;
-use super::search::{requests, tight};
+use super::search::{admitted_traces, limits, requests};
 use super::spans::{AttributeValue, SpanModel, TraceModel};
 use super::world::{Layout, World, layouts};
 
@@ -94,10 +93,6 @@ struct ExpectedSpanset {
     attributes: Vec<(String, String)>,
 }
 
-fn nil_or<T>(value: Option<T>, wrap: impl Fn(T) -> Static) -> Static {
-    value.map_or(Static::Nil, wrap)
-}
-
 pub fn to_static(value: &AttributeValue) -> Static {
     match value {
         AttributeValue::Text(text) => Static::string(text),
@@ -123,6 +118,11 @@ pub fn format_value(value: &Static) -> String {
 struct ReferenceEvaluator<'a>(&'a TraceModel);
 
 impl ReferenceEvaluator<'_> {
+    fn run(&self, steps: &[StageModel]) -> Vec<ExpectedSpanset> {
+        let spans = (0..self.0.spans.len()).collect();
+        self.steps(steps, vec![ExpectedSpanset { spans, attributes: Vec::new() }])
+    }
+
     fn span(&self, at: usize) -> &SpanModel {
         &self.0.spans[at]
     }
@@ -235,15 +235,8 @@ impl ReferenceEvaluator<'_> {
     fn by(&self, field: &str, set: &ExpectedSpanset) -> Vec<ExpectedSpanset> {
         let mut groups: Vec<(Static, ExpectedSpanset)> = Vec::new();
         for at in &set.spans {
-            let span = self.span(*at);
-            let value = match field {
-                "name" => Static::string(&span.name),
-                "span.a" => nil_or(span.a.as_ref(), to_static),
-                "resource.service.name" => {
-                    nil_or(span.resource.service.as_ref(), |text| Static::string(text))
-                }
-                other => unreachable!("{other}"),
-            };
+            let value =
+                field_value(field, self.0, self.span(*at)).as_ref().map_or(Static::Nil, to_static);
             let position = groups.iter().position(|(known, _)| *known == value);
             let position = position.unwrap_or_else(|| {
                 let mut attributes = set.attributes.clone();
@@ -417,32 +410,21 @@ fn spansets(depth: u32) -> BoxedStrategy<SpansetModel> {
 fn step(depth: u32, groups: bool) -> BoxedStrategy<StageModel> {
     let op = || prop::sample::select(vec![">", "<=", "=", "!="]);
     let function = || prop::sample::select(vec!["min", "max", "avg", "sum"]);
+    let int = |end: i64| (0..end).prop_map(ScalarModel::Int).boxed();
+    let nanos = |end: i64| (0..end).prop_map(ScalarModel::Nanos).boxed();
+    let count = || Just(ScalarModel::Count).boxed();
+    let count_of = || filters().prop_map(|filter| ScalarModel::CountOf(Box::new(filter))).boxed();
+    let compare = |left: BoxedStrategy<ScalarModel>, right: BoxedStrategy<ScalarModel>| {
+        (left, op(), right).prop_map(|(left, op, right)| StageModel::Compare(left, op, right))
+    };
     let spans = prop_oneof![
-        3 => (op(), 0i64..4).prop_map(|(op, n)| {
-            StageModel::Compare(ScalarModel::Count, op, ScalarModel::Int(n))
-        }),
-        2 => (function(), op(), 0i64..40)
-            .prop_map(|(f, op, n)| {
-                StageModel::Compare(ScalarModel::Duration(f), op, ScalarModel::Nanos(n))
-            }),
-        2 => (function(), op(), 0i64..4)
-            .prop_map(|(f, op, n)| {
-                StageModel::Compare(ScalarModel::Number(f), op, ScalarModel::Int(n))
-            }),
-        1 => (op(), 0i64..20)
-            .prop_map(|(op, n)| {
-                StageModel::Compare(ScalarModel::Spread, op, ScalarModel::Nanos(n))
-            }),
-        1 => op().prop_map(|op| {
-            StageModel::Compare(ScalarModel::Count, op, ScalarModel::Number("avg"))
-        }),
-        1 => (op(), 0i64..3).prop_map(|(op, n)| {
-            StageModel::Compare(ScalarModel::Int(n), op, ScalarModel::Count)
-        }),
-        2 => (filters(), op(), filters()).prop_map(|(a, op, b)| {
-            let count = |filter| ScalarModel::CountOf(Box::new(filter));
-            StageModel::Compare(count(a), op, count(b))
-        }),
+        3 => compare(count(), int(4)),
+        2 => compare(function().prop_map(ScalarModel::Duration).boxed(), nanos(40)),
+        2 => compare(function().prop_map(ScalarModel::Number).boxed(), int(4)),
+        1 => compare(Just(ScalarModel::Spread).boxed(), nanos(20)),
+        1 => compare(count(), Just(ScalarModel::Number("avg")).boxed()),
+        1 => compare(int(3), count()),
+        2 => compare(count_of(), count_of()),
     ];
     let other = prop_oneof![Just(StageModel::Coalesce), Just(StageModel::Select("span.a"))];
     let by = prop::sample::select(vec!["name", "span.a", "resource.service.name"])
@@ -467,9 +449,7 @@ impl PipelineModel {
 
     /// The distinct spans of a trace that are left.
     pub fn spans<'a>(&self, trace: &'a TraceModel) -> Vec<&'a SpanModel> {
-        let all =
-            ExpectedSpanset { spans: (0..trace.spans.len()).collect(), attributes: Vec::new() };
-        let left = union_spans(&ReferenceEvaluator(trace).steps(&self.0, vec![all]));
+        let left = union_spans(&ReferenceEvaluator(trace).run(&self.0));
         left.into_iter().map(|at| &trace.spans[at]).collect()
     }
 }
@@ -498,18 +478,9 @@ fn pipelines() -> impl Strategy<Value = Vec<StageModel>> {
 type SpansetsEntry = (u8, Vec<(u32, Vec<String>, Vec<(String, String)>)>);
 
 fn expected(layout: &Layout, request: &SearchRequest, steps: &[StageModel]) -> Vec<SpansetsEntry> {
-    let or_all = |bound: u64| if bound == 0 { u64::MAX } else { bound };
-    let (end, max) = (or_all(request.end_unix_nanos), or_all(request.max_duration_nanos));
     let mut found = Vec::new();
-    for trace in &layout.traces {
-        let duration = trace.end() - trace.start();
-        let inside = trace.start() <= end && trace.end() >= request.start_unix_nanos;
-        if !inside || !(request.min_duration_nanos..=max).contains(&duration) {
-            continue;
-        }
-        let all =
-            ExpectedSpanset { spans: (0..trace.spans.len()).collect(), attributes: Vec::new() };
-        let sets = ReferenceEvaluator(trace).steps(steps, vec![all]);
+    for trace in admitted_traces(layout, request) {
+        let sets = ReferenceEvaluator(trace).run(steps);
         if sets.is_empty() {
             continue;
         }
@@ -518,12 +489,10 @@ fn expected(layout: &Layout, request: &SearchRequest, steps: &[StageModel]) -> V
             let ids = ids.map(|at| format!("{:02x}", trace.spans[*at].id).repeat(8)).collect();
             (u32::try_from(set.spans.len()).unwrap(), ids, set.attributes)
         };
-        let rank = (std::cmp::Reverse(trace.start()), trace.id);
-        found.push((rank, (trace.id, sets.into_iter().map(shown).collect())));
+        found.push((trace.id, sets.into_iter().map(shown).collect()));
     }
-    found.sort_by_key(|(rank, _)| *rank);
     found.truncate(request.limit as usize);
-    found.into_iter().map(|(_, entry)| entry).collect()
+    found
 }
 
 fn entry(found: &FoundTrace) -> SpansetsEntry {
@@ -559,9 +528,8 @@ proptest! {
     ) {
         let query = to_text(&steps);
         let request = SearchRequest { query: query.clone(), ..request };
-        let limits = if small_steps { tight() } else { QueryLimits::default() };
         let found = run(async {
-            World::build(&layout, limits).await.search(&request).await.unwrap()
+            World::build(&layout, limits(small_steps)).await.search(&request).await.unwrap()
         });
         let found: Vec<SpansetsEntry> = found.traces.iter().map(entry).collect();
         prop_assert_eq!(found, expected(&layout, &request, &steps), "{}", query);

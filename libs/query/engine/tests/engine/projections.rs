@@ -3,18 +3,11 @@
 use std::sync::Arc;
 
 use clew_block::SpanTable;
-use clew_bucket::Bucket;
-use clew_engine::{
-    BlockCache, BlockReader, FetchedTraces, QueryEngine, QueryLimits, SearchPlan, SpanSource,
-    TableSource, merge_projections,
-};
+use clew_engine::{FetchedTraces, QueryEngine, SearchPlan, SpanSource, merge_projections};
 use clew_model::TraceId;
-use clew_runtime::Deps;
 
-use super::failures::plan;
-use super::run;
-use super::spans::{AttributeValue, Resource, SpanModel, TraceModel, encode, later_span};
-use super::world::put_block;
+use super::fixture::{Fixture, complete, plan};
+use super::spans::{AttributeValue, Resource, SpanModel, TraceModel, later_span, span_table};
 
 const TRACE: u8 = 7;
 
@@ -33,13 +26,8 @@ fn span(id: u8, parent: u8, service: &str, status: u8) -> SpanModel {
 }
 
 fn table(spans: Vec<SpanModel>) -> SpanTable {
-    let mut table = SpanTable::new(3);
-    let trace = TraceModel { id: TRACE, spans };
-    for span in &trace.spans {
-        for ordinal in table.push(&encode(&trace, span)).unwrap().new_traces {
-            table.mark_split(ordinal);
-        }
-    }
+    let mut table = span_table([&TraceModel { id: TRACE, spans }]);
+    table.mark_split(0);
     table
 }
 
@@ -51,28 +39,20 @@ struct SplitTraceFixture {
 
 impl SplitTraceFixture {
     async fn build(blocks: [Vec<SpanModel>; 2], head: Vec<SpanModel>) -> SplitTraceFixture {
-        let deps = Deps::system(2);
-        let bucket = Bucket::memory(&deps);
-        let tasks = deps.tasks;
-        let reader = BlockReader::new(bucket.clone(), BlockCache::new(1 << 20), tasks.clone());
-        let mut sources: Vec<Arc<dyn SpanSource>> = Vec::new();
+        let (fixture, mut sources) = (Fixture::new(), Vec::new());
         for (at, spans) in blocks.into_iter().enumerate() {
-            let block = put_block(&bucket, &format!("block-{at}"), &table(spans)).await;
-            sources.push(Arc::new(reader.source(block)));
+            sources.push(fixture.block(&format!("block-{at}"), &table(spans)).await);
         }
-        let table = table(head);
-        let rows = table.row_count();
-        sources.push(Arc::new(TableSource::sealed("head", Arc::new(table), rows, tasks.clone())));
-        SplitTraceFixture { engine: QueryEngine::new(tasks, QueryLimits::default()), sources }
+        sources.push(fixture.head(table(head)));
+        SplitTraceFixture { engine: fixture.engine, sources }
     }
 
     async fn project(&self, plan: &SearchPlan) -> FetchedTraces {
         let ids = [id()];
         let projected = self.engine.project_traces(&self.sources, &ids, plan.projection()).await;
-        let projected = projected.unwrap();
-        assert!(projected.failed.is_empty(), "{:?}", projected.failed);
-        let (traces, unjudged) = merge_projections(projected.response.traces);
-        FetchedTraces { traces, unjudged, ..projected.response }
+        let projected = complete(projected.unwrap());
+        let (traces, unjudged) = merge_projections(projected.traces);
+        FetchedTraces { traces, unjudged, ..projected }
     }
 
     fn reads(&self) -> u64 {
@@ -84,82 +64,74 @@ fn id() -> TraceId {
     TraceId([TRACE; 16])
 }
 
-fn shop() -> SplitTraceFixture {
-    run(SplitTraceFixture::build(
-        [
-            vec![span(1, 0, "shop", 0), span(2, 1, "cart", 0)],
-            vec![span(3, 2, "db", 2), span(4, 3, "db", 0), span(9, 8, "gone", 2)],
-        ],
-        vec![span(5, 4, "db", 2), span(6, 1, "cart", 0)],
-    ))
+async fn shop() -> SplitTraceFixture {
+    let blocks = [
+        vec![span(1, 0, "shop", 0), span(2, 1, "cart", 0)],
+        vec![span(3, 2, "db", 2), span(4, 3, "db", 0), span(9, 8, "gone", 2)],
+    ];
+    SplitTraceFixture::build(blocks, vec![span(5, 4, "db", 2), span(6, 1, "cart", 0)]).await
 }
 
-#[test]
-fn projections_give_the_same_results_as_whole_spans() {
-    let shop = shop();
-    run(async {
-        for (query, found) in [
-            ("{ resource.service.name = `shop` } >> { status = error }", true),
-            ("{ resource.service.name = `shop` } > { resource.service.name = `cart` }", true),
-            ("{ resource.service.name = `shop` } > { status = error }", false),
-            ("{ resource.service.name = `cart` } &>> { status = error }", true),
-            ("{ resource.service.name = `db` } ~ { resource.service.name = `shop` }", false),
-            ("{ resource.service.name = `cart` } ~ { resource.service.name = `cart` }", true),
-            ("{ resource.service.name = `shop` } !>> { status = error }", true),
-            ("{ status = error } | count() > 2 | avg(duration) > 1ns", true),
-            ("{ status = error } | count() > 3", false),
-            ("{ status = error } && { resource.service.name = `shop` }", true),
-            ("{ resource.service.name = `nobody` } || { name = `span 5` }", true),
-            ("{ span.a = 3 && resource.service.name = `db` }", true),
-            ("{ duration > 4ns } | select(span.a, name)", true),
-            ("{ } | count() = 7", true),
-            ("{ } >> { }", true),
-            ("{ } | by(name)", true),
-            ("{ !(span.a = 3) }", true),
-            ("{ trace:rootName = `span 1` }", true),
-            ("{ link.a = `x` }", false),
-            ("{ status != error } >> { resource.service.name !~ `shop|cart` }", true),
-        ] {
-            let plan = plan(query, 20);
-            let projected = shop.project(&plan).await;
-            assert_eq!(projected.unjudged, [], "{query}");
-            let projected = shop.engine.search_traces(projected.traces, &plan).await.unwrap();
-            let whole = shop.engine.fetch_traces(&shop.sources, &[id()]).await.unwrap();
-            let traces = whole.response.traces;
-            let whole = shop.engine.search_traces(traces, &plan).await.unwrap();
-            assert_eq!(projected.traces, whole.traces, "{query}");
-            assert_eq!(projected.traces.len(), usize::from(found), "{query}");
-        }
-    });
-}
-
-#[test]
-fn projections_have_only_the_named_attributes() {
-    let shop = shop();
-    run(async {
-        let bytes = async |query| shop.project(&plan(query, 20)).await.inspected.bytes;
-        assert!(bytes("{ } >> { status = error }").await < bytes("{ } >> { span.a = 3 }").await);
-    });
-}
-
-#[test]
-fn projections_read_no_pages() {
-    let shop = shop();
-    run(async {
-        let plan = plan("{ resource.service.name = `shop` } >> { status = error }", 20);
-        let before = shop.reads();
-        shop.project(&plan).await;
-        let read = shop.reads();
-        // Of each block, only its tail, its trace table and its index are read.
-        assert!(read - before <= 6, "{} reads", read - before);
+#[tokio::test]
+async fn projections_give_the_same_results_as_whole_spans() {
+    let shop = shop().await;
+    for (query, found) in [
+        ("{ resource.service.name = `shop` } >> { status = error }", true),
+        ("{ resource.service.name = `shop` } > { resource.service.name = `cart` }", true),
+        ("{ resource.service.name = `shop` } > { status = error }", false),
+        ("{ resource.service.name = `cart` } &>> { status = error }", true),
+        ("{ resource.service.name = `db` } ~ { resource.service.name = `shop` }", false),
+        ("{ resource.service.name = `cart` } ~ { resource.service.name = `cart` }", true),
+        ("{ resource.service.name = `shop` } !>> { status = error }", true),
+        ("{ status = error } | count() > 2 | avg(duration) > 1ns", true),
+        ("{ status = error } | count() > 3", false),
+        ("{ status = error } && { resource.service.name = `shop` }", true),
+        ("{ resource.service.name = `nobody` } || { name = `span 5` }", true),
+        ("{ span.a = 3 && resource.service.name = `db` }", true),
+        ("{ duration > 4ns } | select(span.a, name)", true),
+        ("{ } | count() = 7", true),
+        ("{ } >> { }", true),
+        ("{ } | by(name)", true),
+        ("{ !(span.a = 3) }", true),
+        ("{ trace:rootName = `span 1` }", true),
+        ("{ link.a = `x` }", false),
+        ("{ status != error } >> { resource.service.name !~ `shop|cart` }", true),
+    ] {
+        let plan = plan(query, 20);
         let projected = shop.project(&plan).await;
-        assert_eq!(shop.reads(), read);
-        assert_eq!(projected.traces[0].spans.len(), 7);
-    });
+        assert_eq!(projected.unjudged, [], "{query}");
+        let projected = shop.engine.search_traces(projected.traces, &plan).await.unwrap();
+        let whole = shop.engine.fetch_traces(&shop.sources, &[id()]).await.unwrap();
+        let traces = whole.response.traces;
+        let whole = shop.engine.search_traces(traces, &plan).await.unwrap();
+        assert_eq!(projected.traces, whole.traces, "{query}");
+        assert_eq!(projected.traces.len(), usize::from(found), "{query}");
+    }
 }
 
-#[test]
-fn conflicting_fragments_need_whole_spans() {
+#[tokio::test]
+async fn projections_have_only_the_named_attributes() {
+    let shop = shop().await;
+    let bytes = async |query| shop.project(&plan(query, 20)).await.inspected.bytes;
+    assert!(bytes("{ } >> { status = error }").await < bytes("{ } >> { span.a = 3 }").await);
+}
+
+#[tokio::test]
+async fn projections_read_no_pages() {
+    let shop = shop().await;
+    let plan = plan("{ resource.service.name = `shop` } >> { status = error }", 20);
+    let before = shop.reads();
+    shop.project(&plan).await;
+    let read = shop.reads();
+    // Of each block, only its tail, its trace table and its index are read.
+    assert!(read - before <= 6, "{} reads", read - before);
+    let projected = shop.project(&plan).await;
+    assert_eq!(shop.reads(), read);
+    assert_eq!(projected.traces[0].spans.len(), 7);
+}
+
+#[tokio::test]
+async fn conflicting_fragments_need_whole_spans() {
     let query = "{ resource.service.name = `shop` } >> { status = error }";
     let two_versions = SplitTraceFixture::build(
         [vec![span(1, 0, "shop", 0)], vec![span(2, 1, "db", 2)]],
@@ -176,11 +148,9 @@ fn conflicting_fragments_need_whole_spans() {
         [vec![span(1, 0, "shop", 0)], vec![client, server]],
         vec![span(3, 2, "db", 2)],
     );
-    run(async {
-        let plan = plan(query, 20);
-        for scattered in [two_versions.await, two_roots.await, shared.await] {
-            let projected = scattered.project(&plan).await;
-            assert_eq!((projected.traces.len(), projected.unjudged), (0, vec![id()]));
-        }
-    });
+    let plan = plan(query, 20);
+    for scattered in [two_versions.await, two_roots.await, shared.await] {
+        let projected = scattered.project(&plan).await;
+        assert_eq!((projected.traces.len(), projected.unjudged), (0, vec![id()]));
+    }
 }

@@ -1,14 +1,11 @@
 //! What the resources of many pods cost in the cache.
 
-use clew_block::{BlockOptions, SpanTable, TablePrefix, write_block};
-use clew_bucket::Bucket;
-use clew_engine::{BlockCache, BlockReader, BlockSource, SpanSource};
+use clew_block::{BlockOptions, SpanTable};
+use clew_engine::{BlockCache, BlockSource, QueryLimits, SpanSource};
 use clew_model::TraceId;
 use clew_model::otlp::writer::{SpanWriter, encode_request, encode_resource};
-use clew_runtime::Deps;
 
-use super::run;
-use super::world::{meta, put_bytes};
+use super::fixture::{Fixture, encode_block, put_bytes};
 
 const PODS: u64 = 2_000;
 const BLOCKS: u64 = 8;
@@ -33,11 +30,8 @@ async fn blocks(cache: &BlockCache) -> Vec<BlockSource> {
         table.push(&encode_request(&resource(pod), [span]).into()).unwrap();
     }
     table.mark_split(0);
-    let rows = TablePrefix { table: &table, rows_max: table.row_count() };
-    let block = write_block(&[rows], &BlockOptions::default(), meta()).unwrap();
-    let deps = Deps::system(2);
-    let bucket = Bucket::memory(&deps);
-    let reader = BlockReader::new(bucket.clone(), cache.clone(), deps.tasks.clone());
+    let block = encode_block(&table, &BlockOptions::default());
+    let Fixture { bucket, reader, .. } = Fixture::with(cache, QueryLimits::default());
     let mut sources = Vec::new();
     for number in 0..BLOCKS {
         sources.push(reader.source(put_bytes(&bucket, &format!("block-{number}"), &block).await));
@@ -54,29 +48,25 @@ async fn search_and_fetch(blocks: &[BlockSource]) {
     }
 }
 
-#[test]
-fn resources_are_decoded_on_demand_and_held_once() {
-    run(async {
-        let cache = BlockCache::new(64 << 20);
-        let blocks = blocks(&cache).await;
-        for block in &blocks {
-            assert_eq!(block.split_ids().await.unwrap(), [trace_id(1)]);
-            assert_eq!(block.find(&[trace_id(PODS + 1)]).await.unwrap(), [None]);
-        }
-        assert!(cache.bytes() < RESOURCE_BYTES / 4, "{cache:?}");
-        search_and_fetch(&blocks).await;
-        assert!((RESOURCE_BYTES..3 * RESOURCE_BYTES).contains(&cache.bytes()), "{cache:?}");
-    });
+#[tokio::test]
+async fn resources_are_decoded_on_demand_and_held_once() {
+    let cache = BlockCache::new(64 << 20);
+    let blocks = blocks(&cache).await;
+    for block in &blocks {
+        assert_eq!(block.split_ids().await.unwrap(), [trace_id(1)]);
+        assert_eq!(block.find(&[trace_id(PODS + 1)]).await.unwrap(), [None]);
+    }
+    assert!(cache.bytes() < RESOURCE_BYTES / 4, "{cache:?}");
+    search_and_fetch(&blocks).await;
+    assert!((RESOURCE_BYTES..3 * RESOURCE_BYTES).contains(&cache.bytes()), "{cache:?}");
 }
 
-#[test]
-fn resources_that_do_not_fit_are_read_again() {
-    run(async {
-        let cache = BlockCache::new(RESOURCE_BYTES);
-        let blocks = blocks(&cache).await;
-        search_and_fetch(&blocks[..1]).await;
-        let reads = blocks[0].reads();
-        blocks[0].fetch(&[1_499]).await.unwrap();
-        assert_eq!(blocks[0].reads(), reads + 1);
-    });
+#[tokio::test]
+async fn resources_that_do_not_fit_are_read_again() {
+    let cache = BlockCache::new(RESOURCE_BYTES);
+    let blocks = blocks(&cache).await;
+    search_and_fetch(&blocks[..1]).await;
+    let reads = blocks[0].reads();
+    blocks[0].fetch(&[1_499]).await.unwrap();
+    assert_eq!(blocks[0].reads(), reads + 1);
 }

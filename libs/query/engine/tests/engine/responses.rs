@@ -2,19 +2,20 @@
 
 use std::sync::Arc;
 
-use clew_block::SpanTable;
 use clew_engine::{
     QueryEngine, QueryError, QueryLimits, SearchPlan, SpanSource, SplitCandidateQueue, TableSource,
     decode_ids,
 };
 use clew_model::{ErrorKind, TraceId};
+use clew_proto::common::v1::KeyValue;
 use clew_proto::common::v1::any_value::Value;
 use clew_proto::query::v1::{SearchRequest, TagValuesRequest};
-use clew_proto::tempopb::{Span, TraceSearchMetadata};
+use clew_proto::tempopb::TraceSearchMetadata;
 use clew_runtime::TaskSpawner;
 
+use super::fixture::complete;
 use super::run;
-use super::spans::{AttributeValue, Event, Resource, SpanModel, TraceModel, encode};
+use super::spans::{AttributeValue, Event, Resource, SpanModel, TraceModel, span_table};
 
 fn span(id: u8) -> SpanModel {
     SpanModel {
@@ -41,14 +42,8 @@ fn engine(limits: QueryLimits) -> QueryEngine {
 }
 
 fn source(traces: &[TraceModel]) -> Vec<Arc<dyn SpanSource>> {
-    let mut table = SpanTable::new(1);
-    for trace in traces {
-        for span in &trace.spans {
-            table.push(&encode(trace, span)).unwrap();
-        }
-    }
-    let rows = table.row_count();
-    vec![Arc::new(TableSource::sealed("a head", Arc::new(table), rows, TaskSpawner::new(1)))]
+    let table = Arc::new(span_table(traces));
+    vec![Arc::new(TableSource::sealed("a head", table, u32::MAX, TaskSpawner::new(1)))]
 }
 
 fn request(query: &str) -> SearchRequest {
@@ -62,15 +57,13 @@ fn request(query: &str) -> SearchRequest {
 
 fn search(query: &str, traces: &[TraceModel]) -> Result<Vec<TraceSearchMetadata>, QueryError> {
     let plan = SearchPlan::from_request(&request(query))?;
-    let outcome = run(engine(QueryLimits::default()).search(&source(traces), &plan))?;
-    assert!(outcome.failed.is_empty());
-    Ok(outcome.response.traces.into_iter().filter_map(|found| Some(*found.metadata?)).collect())
+    let response = complete(run(engine(QueryLimits::default()).search(&source(traces), &plan))?);
+    Ok(response.traces.into_iter().filter_map(|found| Some(*found.metadata?)).collect())
 }
 
-fn attributes(span: &Span) -> Vec<(&str, Value)> {
-    let value =
-        |pair: &clew_proto::common::v1::KeyValue| pair.value.clone().unwrap().value.unwrap();
-    span.attributes.iter().map(|pair| (pair.key.as_str(), value(pair))).collect()
+fn attributes(pairs: &[KeyValue]) -> Vec<(&str, Value)> {
+    let value = |pair: &KeyValue| pair.value.clone().unwrap().value.unwrap();
+    pairs.iter().map(|pair| (pair.key.as_str(), value(pair))).collect()
 }
 
 fn text(text: &str) -> Value {
@@ -100,7 +93,7 @@ fn spans_show_what_the_query_mentions() {
     assert_eq!((shown.span_id.as_str(), shown.name.as_str()), ("0202020202020202", "op2"));
     assert_eq!((shown.start_time_unix_nano, shown.duration_nanos), (10_000_000, 7_000_000));
     assert_eq!(
-        attributes(shown),
+        attributes(&shown.attributes),
         [
             ("a", Value::IntValue(2)),
             ("a", Value::IntValue(2)),
@@ -116,28 +109,26 @@ fn spans_show_what_the_query_mentions() {
     );
 }
 
-#[test]
-fn trace_level_conditions_do_not_exclude_fragments() {
+#[tokio::test]
+async fn trace_level_conditions_do_not_exclude_fragments() {
     let child = TraceModel { id: 9, spans: vec![span(2)] };
     let root = SpanModel { parent: 0, name: "root".to_owned(), ..span(1) };
     let root = TraceModel { id: 9, spans: vec![root] };
     let sources = [source(&[child]), source(&[root])].concat();
     let plan = SearchPlan::from_request(&request("{ rootName = `root` && name = `op2` }")).unwrap();
     let plan = plan.with_split([TraceId([9; 16])]);
-    run(async {
-        let engine = engine(QueryLimits::default());
-        let outcome = engine.search(&sources, &plan).await.unwrap();
-        assert_eq!(outcome.response.traces, []);
-        let ids = decode_ids(&outcome.response.split_candidates).unwrap();
-        assert_eq!(ids, [TraceId([9; 16])]);
-        let gathered = engine.fetch_traces(&sources, &ids).await.unwrap();
-        let evaluated = engine.search_traces(gathered.response.traces, &plan).await.unwrap();
-        assert_eq!(evaluated.traces[0].metadata.as_ref().unwrap().root_trace_name, "root");
-    });
+    let engine = engine(QueryLimits::default());
+    let outcome = engine.search(&sources, &plan).await.unwrap();
+    assert_eq!(outcome.response.traces, []);
+    let ids = decode_ids(&outcome.response.split_candidates).unwrap();
+    assert_eq!(ids, [TraceId([9; 16])]);
+    let gathered = engine.fetch_traces(&sources, &ids).await.unwrap();
+    let evaluated = engine.search_traces(gathered.response.traces, &plan).await.unwrap();
+    assert_eq!(evaluated.traces[0].metadata.as_ref().unwrap().root_trace_name, "root");
 }
 
-#[test]
-fn split_traces_are_evaluated_newest_first_and_only_until_the_page_is_full() {
+#[tokio::test]
+async fn split_traces_are_evaluated_newest_first_and_only_until_the_page_is_full() {
     let fragment = |id: u8| TraceModel {
         id,
         spans: vec![SpanModel { start: u64::from(id) * 1_000, duration: 1, ..span(2) }],
@@ -145,17 +136,15 @@ fn split_traces_are_evaluated_newest_first_and_only_until_the_page_is_full() {
     let sources = source(&Vec::from_iter((1..=50).map(fragment)));
     let plan = SearchPlan::from_request(&SearchRequest { limit: 2, ..request("{}") }).unwrap();
     let plan = plan.with_split((1..=50).map(|id| TraceId([id; 16])));
-    run(async {
-        let engine = engine(QueryLimits::default());
-        let found = engine.search(&sources, &plan).await.unwrap().response;
-        let candidates = decode_ids(&found.split_candidates).unwrap();
-        let mut queue = SplitCandidateQueue::new(candidates, found.split_extents.clone(), &plan);
-        let ids = queue.next_batch(&found, &plan);
-        assert_eq!(ids, [49, 50].map(|id| TraceId([id; 16])));
-        let gathered = engine.fetch_traces(&sources, &ids).await.unwrap().response.traces;
-        let page = engine.search_traces(gathered, &plan).await.unwrap();
-        assert_eq!(queue.next_batch(&page, &plan), []);
-    });
+    let engine = engine(QueryLimits::default());
+    let found = engine.search(&sources, &plan).await.unwrap().response;
+    let candidates = decode_ids(&found.split_candidates).unwrap();
+    let mut queue = SplitCandidateQueue::new(candidates, found.split_extents.clone(), &plan);
+    let ids = queue.next_batch(&found, &plan);
+    assert_eq!(ids, [49, 50].map(|id| TraceId([id; 16])));
+    let gathered = engine.fetch_traces(&sources, &ids).await.unwrap().response.traces;
+    let page = engine.search_traces(gathered, &plan).await.unwrap();
+    assert_eq!(queue.next_batch(&page, &plan), []);
 }
 
 #[test]
@@ -282,14 +271,9 @@ fn each_spanset_shows_its_groups_and_aggregates() {
         "{} | by(resource.service.name) | count() >= 1 | avg(duration) > 1ms | max(span.a) > 0";
     let found = search(query, &[tree()]).unwrap();
     let sets = &found[0].span_sets;
-    let attributes = |at: usize| -> Vec<(&str, Value)> {
-        let value =
-            |pair: &clew_proto::common::v1::KeyValue| pair.value.clone().unwrap().value.unwrap();
-        sets[at].attributes.iter().map(|pair| (pair.key.as_str(), value(pair))).collect()
-    };
     assert_eq!(sets.iter().map(|set| set.matched).collect::<Vec<_>>(), [1, 1, 2]);
     assert_eq!(
-        attributes(2),
+        attributes(&sets[2].attributes),
         [
             ("by(resource.service.name)", text("nil")),
             ("count()", Value::IntValue(2)),
@@ -297,7 +281,7 @@ fn each_spanset_shows_its_groups_and_aggregates() {
             ("max(span.a)", Value::IntValue(4)),
         ]
     );
-    assert_eq!(attributes(0)[0], ("by(resource.service.name)", text("web")));
+    assert_eq!(attributes(&sets[0].attributes)[0], ("by(resource.service.name)", text("web")));
 }
 
 #[test]
@@ -307,7 +291,7 @@ fn structure_and_the_parent_are_shown_when_mentioned() {
     let found = search(query, &[tree()]).unwrap();
     let span = &found[0].span_sets[0].spans[0];
     assert_eq!(
-        attributes(span),
+        attributes(&span.attributes),
         [
             ("parent.a", Value::IntValue(2)),
             ("nestedSetLeft", Value::IntValue(3)),

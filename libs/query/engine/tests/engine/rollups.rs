@@ -6,12 +6,8 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use clew_block::{BlockOptions, SpanTable, TablePrefix, write_block};
-use clew_bucket::Bucket;
-use clew_engine::{
-    BlockCache, BlockLocation, BlockReader, QueryEngine, QueryLimits, RollupPlan, SpanSource,
-    TableSource, count_span_trees,
-};
+use clew_block::{BlockOptions, SpanTable};
+use clew_engine::{BlockLocation, QueryLimits, RollupPlan, count_span_trees};
 use clew_model::TraceId;
 use clew_model::otlp::writer::{SpanWriter, encode_request, encode_resource};
 use clew_model::semconv::CountingRules;
@@ -21,14 +17,14 @@ use clew_rollup::{
     Rollup, RollupOptions, RollupSelection, RollupSeries, SeriesDetail, SeriesFamily,
     ServiceIdentity, ServiceSet, USER_SERVICE, to_minute,
 };
-use clew_runtime::Deps;
 use clew_test_features::sampled_cases;
 use proptest::prelude::*;
 
+use super::fixture::{Fixture, complete, encode_block, put_block, put_bytes};
 use super::run;
-use super::search::tight;
-use super::spans::{Resource, SpanModel, TraceModel, encode};
-use super::world::{Layout, World, layouts, meta, put_block, put_bytes};
+use super::search::limits;
+use super::spans::{Resource, SpanModel, TraceModel, span_table};
+use super::world::{Layout, World, layouts};
 
 const SECOND: u64 = 1_000_000_000;
 
@@ -379,8 +375,7 @@ proptest! {
             services: service.map_or(ServiceSet::All, |name| ServiceSet::Named(vec![name.into()])),
             ..RollupSelection::ALL
         };
-        let limits = if small_steps { tight() } else { QueryLimits::default() };
-        let found = run(async { World::build(&layout, limits).await.rollup(&wanted).await });
+        let found = run(async { World::build(&layout, limits(small_steps)).await.rollup(&wanted).await });
         prop_assert_eq!(shown(&found), shown(&expected(&layout, &wanted)));
     }
 
@@ -394,11 +389,7 @@ proptest! {
         let wanted = RollupSelection { families, ..RollupSelection::ALL };
         let mut whole = clew_rollup::RollupBuilder::new(wanted.clone());
         for trace in &layout.traces {
-            let mut table = SpanTable::new(7);
-            for span in &trace.spans {
-                table.push(&encode(trace, span)).unwrap();
-            }
-            if let Some(trace) = clew_model::Trace::merge(table.fetch(0, u32::MAX)) {
+            if let Some(trace) = clew_model::Trace::merge(span_table([trace]).fetch(0, u32::MAX)) {
                 clew_engine::count_trace(&trace, &mut whole).unwrap();
             }
         }
@@ -453,8 +444,8 @@ proptest! {
     }
 }
 
-#[test]
-fn deleted_traces_do_not_count() {
+#[tokio::test]
+async fn deleted_traces_do_not_count() {
     let span = |id: u8, parent: u8, service: &str| SpanModel {
         id,
         parent,
@@ -476,38 +467,27 @@ fn deleted_traces_do_not_count() {
     Plain(&kept).count(&mut |start, series, nanos, failed| {
         expected.stats_mut(to_minute(start), &series).count(nanos, failed, 0);
     });
-    run(async {
-        let deps = Deps::system(1);
-        let bucket = Bucket::memory(&deps);
-        let reader = BlockReader::new(bucket.clone(), BlockCache::new(1 << 20), deps.tasks.clone());
-        let mut table = SpanTable::new(7);
-        for trace in [&kept, &deleted] {
-            for span in &trace.spans {
-                table.push(&encode(trace, span)).unwrap();
-            }
+    let fixture = Fixture::new();
+    let table = span_table([&kept, &deleted]);
+    let mut without_ids = expected.clone();
+    without_ids.replace_ids();
+    for key in ["new", "old", "plain"] {
+        let block = put_block(&fixture.bucket, key, &table).await;
+        let block = BlockLocation { deleted: Arc::from([TraceId([2; 16])]), ..block };
+        let sources = [fixture.open(block)];
+        for replace_ids in [false, true] {
+            let plan = RollupPlan::new(RollupSelection::ALL)
+                .with_options(RollupOptions { replace_ids, ..RollupOptions::DEFAULT });
+            let found = complete(fixture.engine.roll_up(&sources, &plan).await.unwrap());
+            let has_ids = !replace_ids && key != "plain";
+            let expected = if has_ids { &expected } else { &without_ids };
+            assert_eq!(shown(&found.rollup), shown(expected), "{key} {replace_ids}");
         }
-        let engine = QueryEngine::new(deps.tasks, QueryLimits::default());
-        let mut without_ids = expected.clone();
-        without_ids.replace_ids();
-        for key in ["new", "old", "plain"] {
-            let block = put_block(&bucket, key, &table).await;
-            let block = BlockLocation { deleted: Arc::from([TraceId([2; 16])]), ..block };
-            let source: Arc<dyn SpanSource> = Arc::new(reader.source(block));
-            for replace_ids in [false, true] {
-                let plan = RollupPlan::new(RollupSelection::ALL)
-                    .with_options(RollupOptions { replace_ids, ..RollupOptions::DEFAULT });
-                let found = engine.roll_up(&[Arc::clone(&source)], &plan).await.unwrap();
-                assert!(found.failed.is_empty());
-                let has_ids = !replace_ids && key != "plain";
-                let expected = if has_ids { &expected } else { &without_ids };
-                assert_eq!(shown(&found.response.rollup), shown(expected), "{key} {replace_ids}");
-            }
-        }
-    });
+    }
 }
 
-#[test]
-fn a_block_is_corrected_by_the_rules_that_it_was_counted_with() {
+#[tokio::test]
+async fn a_block_is_corrected_by_the_rules_that_it_was_counted_with() {
     let calls = |rollup: &Rollup| {
         let cells = rollup.minutes().flat_map(|(_, cells)| cells);
         Vec::from_iter(cells.filter_map(|(series, stats)| match series {
@@ -531,30 +511,24 @@ fn a_block_is_corrected_by_the_rules_that_it_was_counted_with() {
     // The span trees of these come from the index and from pages.
     let split = [1, 2, 20].map(|id| TraceId([id; 16]));
     let plan = RollupPlan::new(RollupSelection::ALL).with_split(split);
-    run(async {
-        let deps = Deps::system(1);
-        let bucket = Bucket::memory(&deps);
-        let reader = BlockReader::new(bucket.clone(), BlockCache::new(1 << 20), deps.tasks.clone());
-        let engine = QueryEngine::new(deps.tasks, QueryLimits::default());
-        for rules in CountingRules::ALL {
-            let queue = if rules >= CountingRules::V2 { "mail" } else { "kafka" };
-            let rollup = Some(RollupOptions::DEFAULT.with_rules(rules));
-            let rows = [TablePrefix { table: &table, rows_max: u32::MAX }];
-            let block =
-                write_block(&rows, &BlockOptions { rollup, ..BlockOptions::default() }, meta());
-            let block = put_bytes(&bucket, &format!("v{}", rules.number()), &block.unwrap()).await;
-            let block = BlockLocation { deleted: Arc::from([TraceId([3; 16])]), ..block };
-            let sources: [Arc<dyn SpanSource>; 1] = [Arc::new(reader.source(block))];
+    let fixture = Fixture::new();
+    for rules in CountingRules::ALL {
+        let queue = if rules >= CountingRules::V2 { "mail" } else { "kafka" };
+        let rollup = Some(RollupOptions::DEFAULT.with_rules(rules));
+        let block = encode_block(&table, &BlockOptions { rollup, ..BlockOptions::default() });
+        let block = put_bytes(&fixture.bucket, &format!("v{}", rules.number()), &block).await;
+        let block = BlockLocation { deleted: Arc::from([TraceId([3; 16])]), ..block };
+        let sources = [fixture.open(block)];
 
-            let rest = engine.roll_up(&sources, &plan).await.unwrap().response.rollup;
-            assert_eq!(calls(&rest), [(queue.to_owned(), 16)], "{rules:?}");
-            let found = engine.span_trees(&sources, &split, plan.options()).await.unwrap().response;
-            // The root decodes what is undecided, which is only right if it has the same rules.
-            let undecided = if rules == plan.options().rules { found.unjudged.len() } else { 0 };
-            let (retracted, _) = count_span_trees(&found.span_trees, &plan, |_| true);
-            assert_eq!(calls(&retracted), [(queue.to_owned(), 3 - undecided as u64)], "{rules:?}");
-        }
-    });
+        let rest = fixture.engine.roll_up(&sources, &plan).await.unwrap().response.rollup;
+        assert_eq!(calls(&rest), [(queue.to_owned(), 16)], "{rules:?}");
+        let found =
+            fixture.engine.span_trees(&sources, &split, plan.options()).await.unwrap().response;
+        // The root decodes what is undecided, which is only right if it has the same rules.
+        let undecided = if rules == plan.options().rules { found.unjudged.len() } else { 0 };
+        let (retracted, _) = count_span_trees(&found.span_trees, &plan, |_| true);
+        assert_eq!(calls(&retracted), [(queue.to_owned(), 3 - undecided as u64)], "{rules:?}");
+    }
 }
 
 /// A client span with attributes that name a server without spans.
@@ -572,8 +546,8 @@ fn client(id: u8, peers: &[(&str, &str)]) -> Bytes {
     .into()
 }
 
-#[test]
-fn servers_without_spans_are_named_alike_everywhere() {
+#[tokio::test]
+async fn servers_without_spans_are_named_alike_everywhere() {
     let long = "ü".repeat(200);
     type Case<'a> = (&'a [(&'a str, &'a str)], Option<(&'a str, ConnectionType)>);
     let cases: [Case<'_>; 8] = [
@@ -604,41 +578,27 @@ fn servers_without_spans_are_named_alike_everywhere() {
         expected.extend(named.map(|(name, how)| (name.to_owned(), how)));
     }
     expected.sort();
-    run(async {
-        let deps = Deps::system(1);
-        let bucket = Bucket::memory(&deps);
-        let reader = BlockReader::new(bucket.clone(), BlockCache::new(1 << 20), deps.tasks.clone());
-        let mut sources: Vec<Arc<dyn SpanSource>> = Vec::new();
-        for key in ["new", "old"] {
-            sources.push(Arc::new(reader.source(put_block(&bucket, key, &table).await)));
-        }
-        let rows = table.row_count();
-        sources.push(Arc::new(TableSource::sealed(
-            "head",
-            Arc::new(table),
-            rows,
-            deps.tasks.clone(),
-        )));
-        let engine = QueryEngine::new(deps.tasks, QueryLimits::default());
-        let families = FamilySet::from_slice(&[SeriesFamily::Calls]);
-        for source in sources {
-            let name = Arc::clone(&source.info().name);
-            let plan = RollupPlan::new(RollupSelection { families, ..RollupSelection::ALL });
-            let found = engine.roll_up(&[source], &plan).await.unwrap().response.rollup;
-            let mut named = Vec::new();
-            for (series, stats) in found.minutes().flat_map(|(_, series)| series) {
-                let RollupSeries::Call { client, server, connection, side, .. } = series else {
-                    panic!()
-                };
-                assert_eq!((&*client.name, &*client.namespace), ("shop", "eu"));
-                let nanos = if *side == CallSide::ViaQueue { 0 } else { 2 * SECOND };
-                assert_eq!((stats.count, stats.nanos), (1, nanos));
-                if *side == CallSide::Client {
-                    named.push((server.name.to_string(), *connection));
-                }
+    let fixture = Fixture::new();
+    let (new, old) = (fixture.block("new", &table).await, fixture.block("old", &table).await);
+    let sources = [new, old, fixture.head(table)];
+    let families = FamilySet::from_slice(&[SeriesFamily::Calls]);
+    for source in sources {
+        let name = Arc::clone(&source.info().name);
+        let plan = RollupPlan::new(RollupSelection { families, ..RollupSelection::ALL });
+        let found = fixture.engine.roll_up(&[source], &plan).await.unwrap().response.rollup;
+        let mut named = Vec::new();
+        for (series, stats) in found.minutes().flat_map(|(_, series)| series) {
+            let RollupSeries::Call { client, server, connection, side, .. } = series else {
+                panic!()
+            };
+            assert_eq!((&*client.name, &*client.namespace), ("shop", "eu"));
+            let nanos = if *side == CallSide::ViaQueue { 0 } else { 2 * SECOND };
+            assert_eq!((stats.count, stats.nanos), (1, nanos));
+            if *side == CallSide::Client {
+                named.push((server.name.to_string(), *connection));
             }
-            named.sort();
-            assert_eq!(named, expected, "{name}");
         }
-    });
+        named.sort();
+        assert_eq!(named, expected, "{name}");
+    }
 }

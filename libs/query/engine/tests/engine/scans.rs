@@ -1,21 +1,15 @@
 //! A block that verifies regular expressions on the fields of its pages finds the same spans as a
 //! head, which decodes them.
 
-use std::sync::Arc;
-
 use clew_block::SpanTable;
-use clew_bucket::Bucket;
-use clew_engine::{
-    BlockCache, BlockReader, QueryEngine, QueryLimits, SearchPlan, SpanSource, TableSource,
-};
+use clew_engine::SearchPlan;
 use clew_model::wire::{put_bytes_field, put_fixed64_field, put_varint_field};
 use clew_proto::query::v1::SearchRequest;
-use clew_runtime::Deps;
 use clew_test_features::sampled_cases;
 use proptest::prelude::*;
 
+use super::fixture::{Fixture, complete, plan, put_block};
 use super::run;
-use super::world::put_block;
 
 fn message(number: u32, content: &[u8]) -> Vec<u8> {
     let mut out = Vec::new();
@@ -103,8 +97,8 @@ fn query() -> impl Strategy<Value = String> {
     })
 }
 
-#[test]
-fn an_undecided_filter_decodes_only_the_spans_that_may_match() {
+#[tokio::test]
+async fn an_undecided_filter_decodes_only_the_spans_that_may_match() {
     let event = |text: &str| {
         let pair = [message(1, b"stack"), message(2, &message(1, text.as_bytes()))].concat();
         message(11, &message(3, &pair))
@@ -113,23 +107,12 @@ fn an_undecided_filter_decodes_only_the_spans_that_may_match() {
         4 | 11 | 30 => event("at Cart.add"),
         _ => event("at Cart.list"),
     }));
-    run(async {
-        let deps = Deps::system(2);
-        let bucket = Bucket::memory(&deps);
-        let block = put_block(&bucket, "block", &table(&spans)).await;
-        let reader = BlockReader::new(bucket, BlockCache::new(1 << 20), deps.tasks.clone());
-        let sources: [Arc<dyn SpanSource>; 1] = [Arc::new(reader.source(block))];
-        let request = SearchRequest {
-            query: "{ event.stack =~ `.*add.*` && !(link.a = 1) }".to_owned(),
-            limit: 20,
-            ..SearchRequest::default()
-        };
-        let plan = SearchPlan::from_request(&request).unwrap();
-        let engine = QueryEngine::new(deps.tasks, QueryLimits::default());
-        let response = engine.search(&sources, &plan).await.unwrap().response;
-        assert_eq!(Vec::from_iter(response.traces.iter().map(|found| found.span_count)), [2; 3]);
-        assert_eq!(response.inspected.unwrap().spans, 3);
-    });
+    let fixture = Fixture::new();
+    let sources = [fixture.block("block", &table(&spans)).await];
+    let plan = plan("{ event.stack =~ `.*add.*` && !(link.a = 1) }", 20);
+    let response = fixture.engine.search(&sources, &plan).await.unwrap().response;
+    assert_eq!(Vec::from_iter(response.traces.iter().map(|found| found.span_count)), [2; 3]);
+    assert_eq!(response.inspected.unwrap().spans, 3);
 }
 
 proptest! {
@@ -141,15 +124,9 @@ proptest! {
         queries in prop::collection::vec((query(), 1u32..25, 0u64..10), 4),
     ) {
         run(async {
-            let (deps, table) = (Deps::system(2), Arc::new(table(&spans)));
-            let bucket = Bucket::memory(&deps);
-            let block = put_block(&bucket, "block", &table).await;
-            let reader = BlockReader::new(bucket, BlockCache::new(1 << 20), deps.tasks.clone());
-            let sources: [Arc<dyn SpanSource>; 2] = [
-                Arc::new(TableSource::sealed("head", table, u32::MAX, deps.tasks.clone())),
-                Arc::new(reader.with_parts_above(0).source(block)),
-            ];
-            let engine = QueryEngine::new(deps.tasks, QueryLimits::default());
+            let (fixture, table) = (Fixture::new(), table(&spans));
+            let block = put_block(&fixture.bucket, "block", &table).await;
+            let sources = [fixture.head(table), fixture.open_in_parts(block)];
             for (query, limit, start_unix_nanos) in queries {
                 let request = SearchRequest {
                     query,
@@ -160,9 +137,7 @@ proptest! {
                 };
                 let (plan, mut found) = (SearchPlan::from_request(&request).unwrap(), Vec::new());
                 for source in sources.chunks(1) {
-                    let outcome = engine.search(source, &plan).await.unwrap();
-                    assert!(outcome.failed.is_empty(), "{:?}", outcome.failed);
-                    found.push(outcome.response.traces);
+                    found.push(complete(fixture.engine.search(source, &plan).await.unwrap()).traces);
                 }
                 assert_eq!(found[0], found[1], "{}", request.query);
             }

@@ -24,14 +24,27 @@ pub struct TraceEntry {
     weight: u64,
 }
 
-/// Limits so small that every search takes many steps.
-pub fn tight() -> QueryLimits {
-    QueryLimits {
-        sources_at_once: 1,
-        batch_traces_max: 2,
-        batch_spans_max: 3,
-        ..QueryLimits::default()
+/// With `small_steps`, the limits are so small that every search takes many steps.
+pub fn limits(small_steps: bool) -> QueryLimits {
+    let limits = QueryLimits::default();
+    match small_steps {
+        true => {
+            QueryLimits { sources_at_once: 1, batch_traces_max: 2, batch_spans_max: 3, ..limits }
+        }
+        false => limits,
     }
+}
+
+/// The traces within the time range and the durations of a request, newest first.
+pub fn admitted_traces<'a>(layout: &'a Layout, request: &SearchRequest) -> Vec<&'a TraceModel> {
+    let or_all = |bound: u64| if bound == 0 { u64::MAX } else { bound };
+    let (end, max) = (or_all(request.end_unix_nanos), or_all(request.max_duration_nanos));
+    let mut traces = Vec::from_iter(layout.traces.iter().filter(|trace| {
+        let inside = trace.start() <= end && trace.end() >= request.start_unix_nanos;
+        inside && (request.min_duration_nanos..=max).contains(&(trace.end() - trace.start()))
+    }));
+    traces.sort_by_key(|trace| (std::cmp::Reverse(trace.start()), trace.id));
+    traces
 }
 
 fn expected(
@@ -40,18 +53,8 @@ fn expected(
     matches: impl Fn(&TraceModel) -> Option<Vec<&SpanModel>>,
     spansets: bool,
 ) -> Vec<TraceEntry> {
-    let end = if request.end_unix_nanos == 0 { u64::MAX } else { request.end_unix_nanos };
-    let max = match request.max_duration_nanos {
-        0 => u64::MAX,
-        max => max,
-    };
     let mut entries = Vec::new();
-    for trace in &layout.traces {
-        let duration = trace.end() - trace.start();
-        let inside = trace.start() <= end && trace.end() >= request.start_unix_nanos;
-        if !inside || !(request.min_duration_nanos..=max).contains(&duration) {
-            continue;
-        }
+    for trace in admitted_traces(layout, request) {
         let Some(spans) = matches(trace) else { continue };
         let shown = spans.iter().take(request.spans_per_spanset as usize);
         let ids = shown.map(|span| format!("{:02x}", span.id).repeat(8)).collect();
@@ -69,7 +72,6 @@ fn expected(
             weight: trace.weight(&request.weight_attribute),
         });
     }
-    entries.sort_by_key(|entry| (std::cmp::Reverse(entry.start), entry.id));
     entries.truncate(request.limit as usize);
     entries
 }
@@ -154,9 +156,8 @@ proptest! {
         small_steps: bool,
     ) {
         let request = SearchRequest { query: format!("{{ {} }}", filter.text()), ..request };
-        let limits = if small_steps { tight() } else { QueryLimits::default() };
         let expected = expected(&layout, &request, |trace| matching(&filter, trace), true);
-        prop_assert_eq!(run_search(&layout, &request, limits), expected, "{}", request.query);
+        prop_assert_eq!(run_search(&layout, &request, limits(small_steps)), expected, "{}", request.query);
     }
 
     #[test]

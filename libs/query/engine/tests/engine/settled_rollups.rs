@@ -17,9 +17,9 @@ use parking_lot::RwLock;
 use proptest::prelude::*;
 use proptest::sample::Index;
 
+use super::fixture::meta;
 use super::run;
 use super::spans::{encode, traces};
-use super::world::meta;
 
 fn selections() -> [RollupSelection; 4] {
     let of = |family| FamilySet::NONE.with(family);
@@ -51,7 +51,7 @@ proptest! {
         traces in traces(),
         steps in prop::collection::vec(any::<([Index; 6], [Index; 3])>(), 1..8),
     ) {
-        let spans = traces.iter().flat_map(|trace| trace.spans.iter().map(|span| encode(trace, span)));
+        let spans = traces.iter().flat_map(|trace| trace.spans.iter().map(|span| encode(trace.id, span)));
         let spans = Vec::from_iter(spans);
         prop_assume!(!spans.is_empty());
         run(async {
@@ -96,7 +96,7 @@ proptest! {
         steps in prop::collection::vec(prop::collection::vec(any::<Index>(), 0..8), 1..8),
         split in any::<Index>(),
     ) {
-        let spans = traces.iter().flat_map(|trace| trace.spans.iter().map(|span| encode(trace, span)));
+        let spans = traces.iter().flat_map(|trace| trace.spans.iter().map(|span| encode(trace.id, span)));
         let spans = Vec::from_iter(spans);
         prop_assume!(!spans.is_empty());
         run(async {

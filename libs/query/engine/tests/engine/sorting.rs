@@ -1,13 +1,13 @@
 //! Sorted searches, page by page.
 
-use clew_engine::{QueryLimits, SearchPage, SortField, SortOrder};
+use clew_engine::{SearchPage, SortField, SortOrder};
 use clew_proto::query::v1::{FoundTrace, SearchRequest};
 use clew_test_features::sampled_cases;
 use proptest::prelude::*;
 
 use super::filters::filters;
 use super::run;
-use super::search::{requests, tight};
+use super::search::{limits, requests};
 use super::spans::TraceModel;
 use super::world::{World, layouts};
 
@@ -50,9 +50,8 @@ proptest! {
         let query = format!("{{ {} }} {stage}", filter.map(|f| f.text()).unwrap_or_default());
         let spans_per_spanset = if order.sorts_spans() { 1_000 } else { request.spans_per_spanset };
         let request = SearchRequest { query, spans_per_spanset, ..request };
-        let limits = if small_steps { tight() } else { QueryLimits::default() };
         let (mut all, mut pages) = run(async {
-            let world = World::build(&layout, limits).await;
+            let world = World::build(&layout, limits(small_steps)).await;
             let all = world.search(&SearchRequest { limit: 1_000, ..request.clone() }).await;
             let (mut pages, mut after) = (Vec::new(), None);
             for _ in 0..=layout.traces.len() {

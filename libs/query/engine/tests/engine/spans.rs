@@ -1,6 +1,7 @@
 //! Small random traces as plain values, and encoded as OTLP.
 
 use bytes::Bytes;
+use clew_block::SpanTable;
 use clew_model::otlp::AnyValueView;
 use clew_model::otlp::writer::{EncodeValue, SpanWriter, encode_request, encode_resource};
 use proptest::prelude::*;
@@ -82,7 +83,7 @@ impl TraceModel {
     }
 }
 
-fn word() -> impl Strategy<Value = String> {
+pub fn word() -> impl Strategy<Value = String> {
     prop::sample::select(vec!["x", "y", "xy", ""]).prop_map(str::to_owned)
 }
 
@@ -150,9 +151,20 @@ pub fn traces() -> impl Strategy<Value = Vec<TraceModel>> {
     })
 }
 
+/// A table of all spans of the traces.
+pub fn span_table<'a>(traces: impl IntoIterator<Item = &'a TraceModel>) -> SpanTable {
+    let mut table = SpanTable::new(3);
+    for trace in traces {
+        for span in &trace.spans {
+            table.push(&encode(trace.id, span)).unwrap();
+        }
+    }
+    table
+}
+
 /// One span of a trace as a separate `TracesData`.
-pub fn encode(trace: &TraceModel, span: &SpanModel) -> Bytes {
-    let mut out = SpanWriter::new([trace.id; 16], [span.id; 8]);
+pub fn encode(trace: u8, span: &SpanModel) -> Bytes {
+    let mut out = SpanWriter::new([trace; 16], [span.id; 8]);
     if span.weight > 0 {
         out.trace_state(format!("other=x,ot=rv:0;th:{}", if span.weight == 2 { "8" } else { "c" }));
     }

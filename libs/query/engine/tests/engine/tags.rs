@@ -9,13 +9,11 @@ use clew_proto::query::v1::{TagNamesRequest, TagValuesRequest};
 use clew_test_features::sampled_cases;
 use proptest::prelude::*;
 
-use super::filters::{FilterModel, filters};
+use super::filters::{FilterModel, KIND, STATUS, filters};
+use super::fixture::complete;
 use super::run;
 use super::spans::{AttributeValue, SpanModel, TraceModel};
 use super::world::{Layout, World, layouts};
-
-const KINDS: [&str; 6] = ["unspecified", "internal", "server", "client", "producer", "consumer"];
-const STATUSES: [&str; 3] = ["unset", "ok", "error"];
 
 /// A value in a response, with its sort key.
 type SortableTagValue = (u8, i64, String, &'static str);
@@ -52,8 +50,8 @@ fn values(field: &str, trace: &TraceModel, span: &SpanModel) -> Vec<SortableTagV
             .collect(),
         "event:name" => span.events.iter().flat_map(|event| text(&event.name)).collect(),
         "name" => text(&span.name),
-        "status" => vec![keyword(STATUSES[usize::from(span.status)])],
-        "span:kind" => vec![keyword(KINDS[usize::from(span.kind)])],
+        "status" => vec![keyword(STATUS[usize::from(span.status)])],
+        "span:kind" => vec![keyword(KIND[usize::from(span.kind)])],
         "rootName" => trace.root().map(|root| text(&root.name)).unwrap_or_default(),
         "trace:rootService" => trace
             .root()
@@ -153,10 +151,9 @@ proptest! {
             let request = TagValuesRequest { split_ids, ..request.clone() };
             let (mut responses, mut split) = (Vec::new(), Vec::new());
             for sources in &world.leaves {
-                let outcome = world.engine.tag_values(sources, &request).await.unwrap();
-                assert!(outcome.failed.is_empty(), "{:?}", outcome.failed);
-                split.extend_from_slice(&outcome.response.split_candidates);
-                responses.push(outcome.response);
+                let response = complete(world.engine.tag_values(sources, &request).await.unwrap());
+                split.extend_from_slice(&response.split_candidates);
+                responses.push(response);
             }
             let whole = world.gather(&split).await;
             responses.push(world.engine.tag_values_from_traces(whole, &request).await.unwrap());
@@ -199,10 +196,9 @@ proptest! {
             let request = TagNamesRequest { split_ids, ..request.clone() };
             let (mut responses, mut split) = (Vec::new(), Vec::new());
             for sources in &world.leaves {
-                let outcome = world.engine.tag_names(sources, &request).await.unwrap();
-                assert!(outcome.failed.is_empty(), "{:?}", outcome.failed);
-                split.extend_from_slice(&outcome.response.split_candidates);
-                responses.push(outcome.response);
+                let response = complete(world.engine.tag_names(sources, &request).await.unwrap());
+                split.extend_from_slice(&response.split_candidates);
+                responses.push(response);
             }
             let whole = world.gather(&split).await;
             responses.push(world.engine.tag_names_from_traces(whole, &request).await.unwrap());

@@ -6,26 +6,24 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use clew_block::{
-    Block, BlockFooter, BlockMerger, BlockMeta, BlockOptions, BlockOrigin, BlockWriter,
-    CompactionMeta, MergeStep, SpanTable, TablePrefix, TraceFlags, write_block,
-};
+use clew_block::{Block, BlockMerger, BlockWriter, MergeStep, SpanTable, TraceFlags};
 use clew_bucket::Bucket;
 use clew_engine::{
-    BlockCache, BlockLocation, BlockReader, FetchedTraces, MetricsPlan, PartialMetrics,
-    PartialRollup, Projection, QueryEngine, QueryError, QueryLimits, RollupPlan, SearchPlan,
-    SpanSource, SplitCandidateQueue, TableSource, count_span_trees, decode_ids, encode_ids,
-    encode_rollup_options, merge_projections, merge_search,
+    BlockCache, BlockReader, FetchedTraces, MetricsPlan, PartialMetrics, PartialRollup, Projection,
+    QueryEngine, QueryError, QueryLimits, RollupPlan, SearchPlan, SpanSource, SplitCandidateQueue,
+    TableSource, count_span_trees, decode_ids, encode_ids, encode_rollup_options,
+    merge_projections, merge_search,
 };
-use clew_model::{TenantId, Trace, TraceId};
+use clew_model::{Trace, TraceId};
 use clew_proto::query::v1::{FetchRequest, MetricsRequest, SearchRequest, SearchResponse};
-use clew_rollup::{Rollup, RollupFormat, RollupOptions, RollupSelection};
+use clew_rollup::{Rollup, RollupFormat, RollupSelection};
 use clew_runtime::Deps;
 use clew_traceql::series::StepSeries;
 use parking_lot::RwLock;
 use proptest::prelude::*;
 
-use super::spans::{SpanModel, TraceModel, encode, traces};
+use super::fixture::{complete, encode_block, meta, options, put_block, put_bytes};
+use super::spans::{SpanModel, TraceModel, encode, later_span, traces};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SourceModel {
@@ -143,7 +141,7 @@ impl Layout {
         let mut table = SpanTable::new(7);
         let spans = self.spans_in(source).into_iter().enumerate();
         for (_, (trace, span)) in spans.filter(|(at, _)| takes(*at)) {
-            let pushed = table.push(&encode(trace, span)).unwrap();
+            let pushed = table.push(&encode(trace.id, span)).unwrap();
             assert_eq!(pushed.rejected, 0);
             for ordinal in pushed.new_traces {
                 if self.is_split(trace, source) {
@@ -222,9 +220,7 @@ impl World {
     /// Gathers whole traces, given a list of IDs from a message.
     pub async fn gather(&self, ids: &[u8]) -> Vec<Trace> {
         let ids = decode_ids(ids).unwrap();
-        let gathered = self.engine.fetch_traces(&self.all, &ids).await.unwrap();
-        assert!(gathered.failed.is_empty(), "{:?}", gathered.failed);
-        gathered.response.traces
+        complete(self.engine.fetch_traces(&self.all, &ids).await.unwrap()).traces
     }
 
     /// Gathers the projections of traces like a root, and whole traces where fragments conflict.
@@ -240,9 +236,8 @@ impl World {
         };
         let mut fragments = Vec::new();
         for sources in &self.leaves {
-            let outcome = self.engine.fetch(sources, &request).await.unwrap();
-            assert!(outcome.failed.is_empty(), "{:?}", outcome.failed);
-            fragments.extend(FetchedTraces::decode(outcome.response).unwrap().traces);
+            let response = complete(self.engine.fetch(sources, &request).await.unwrap());
+            fragments.extend(FetchedTraces::decode(response).unwrap().traces);
         }
         let (mut traces, conflicting) = merge_projections(fragments);
         traces.extend(self.gather(&encode_ids(&conflicting)).await);
@@ -254,9 +249,7 @@ impl World {
         let plan = SearchPlan::from_request(request)?.with_split(self.split().await);
         let mut responses = Vec::new();
         for sources in &self.leaves {
-            let outcome = self.engine.search(sources, &plan).await?;
-            assert!(outcome.failed.is_empty(), "{:?}", outcome.failed);
-            responses.push(outcome.response);
+            responses.push(complete(self.engine.search(sources, &plan).await?));
         }
         let mut merged = merge_search(responses, &plan);
         let candidates = decode_ids(&merged.split_candidates)?;
@@ -297,12 +290,11 @@ impl World {
     async fn leaf_metrics(&self, plan: &MetricsPlan) -> Result<PartialMetrics, QueryError> {
         let mut measured = PartialMetrics::empty(plan);
         for (at, sources) in self.leaves.iter().enumerate() {
-            let outcome = self.engine.metrics(sources, plan).await?;
-            assert!(outcome.failed.is_empty(), "{:?}", outcome.failed);
+            let response = complete(self.engine.metrics(sources, plan).await?);
             // Some leaves are on other nodes.
             measured.merge(match at % 2 {
-                0 => PartialMetrics::decode(plan, outcome.response.encode()?)?,
-                _ => outcome.response,
+                0 => PartialMetrics::decode(plan, response.encode()?)?,
+                _ => response,
             })?;
         }
         Ok(measured)
@@ -314,11 +306,8 @@ impl World {
         let plan = RollupPlan::from_request(&request).unwrap();
         let mut sum = PartialRollup::default();
         for sources in &self.leaves {
-            let outcome = self.engine.roll_up(sources, &plan).await.unwrap();
-            assert!(outcome.failed.is_empty(), "{:?}", outcome.failed);
-            sum.merge(
-                PartialRollup::decode(&outcome.response.encode(RollupFormat::Current)).unwrap(),
-            );
+            let response = complete(self.engine.roll_up(sources, &plan).await.unwrap());
+            sum.merge(PartialRollup::decode(&response.encode(RollupFormat::Current)).unwrap());
         }
         let trace_ids = encode_ids(&sum.split).into();
         let request = FetchRequest {
@@ -340,39 +329,14 @@ impl World {
 /// Spans that arrive after the cut, both of new traces and of existing ones.
 fn push_spans_after_cut(table: &mut SpanTable) {
     for id in [1u8, 2, 3, 201, 202] {
-        let mut spans = super::spans::later_span();
-        spans.id = 77;
-        let trace = TraceModel { id, spans: vec![spans] };
-        table.push(&encode(&trace, &trace.spans[0])).unwrap();
+        table.push(&encode(id, &later_span())).unwrap();
     }
-}
-
-/// Small pages, so that there are several.
-fn options(rollup: bool) -> BlockOptions {
-    BlockOptions {
-        page_bytes: 150,
-        rollup: rollup.then_some(RollupOptions::DEFAULT),
-        ..BlockOptions::default()
-    }
-}
-
-pub fn meta() -> BlockMeta {
-    BlockMeta {
-        tenant: TenantId::single(),
-        origin: BlockOrigin::default(),
-        lineage: Vec::new(),
-        compaction_meta: CompactionMeta::default(),
-    }
-}
-
-fn encode_block(table: &SpanTable, rollup: bool) -> Vec<u8> {
-    let rows = TablePrefix { table, rows_max: table.row_count() };
-    write_block(&[rows], &options(rollup), meta()).unwrap()
 }
 
 /// Merges the blocks of some tables like the compactor.
 fn merge_blocks<'a>(tables: impl Iterator<Item = &'a SpanTable>, rollup: bool) -> Vec<u8> {
-    let blocks: Vec<Bytes> = tables.map(|table| encode_block(table, rollup).into()).collect();
+    let blocks: Vec<Bytes> =
+        tables.map(|table| encode_block(table, &options(rollup)).into()).collect();
     let slice = |block: &Bytes, range: &Range<u64>| {
         block.slice(usize::try_from(range.start).unwrap()..usize::try_from(range.end).unwrap())
     };
@@ -398,33 +362,5 @@ fn merge_blocks<'a>(tables: impl Iterator<Item = &'a SpanTable>, rollup: bool) -
                 }
             }
         }
-    }
-}
-
-/// Writes a table as a block, in an object with several. It has no rollup if the key ends with
-/// "old".
-pub async fn put_block(bucket: &Bucket, key: &str, table: &SpanTable) -> BlockLocation {
-    let mut options = options(!key.ends_with("old"));
-    if let Some(rollup) = &mut options.rollup {
-        rollup.replace_ids = key.ends_with("plain");
-    }
-    let rows = TablePrefix { table, rows_max: table.row_count() };
-    put_bytes(bucket, key, &write_block(&[rows], &options, meta()).unwrap()).await
-}
-
-pub async fn put_bytes(bucket: &Bucket, key: &str, block: &[u8]) -> BlockLocation {
-    let footer = BlockFooter::parse(block).unwrap();
-    let mut object = b"another tenant's block".to_vec();
-    let offset = object.len() as u64;
-    object.extend_from_slice(block);
-    object.extend_from_slice(b"and one more");
-    bucket.put_new(key, object.into()).await.unwrap();
-    BlockLocation {
-        object: Arc::from(key),
-        place: footer.block_range(offset + block.len() as u64).unwrap(),
-        shard: footer.origin.shard,
-        flush: None,
-        deleted: Arc::from([]),
-        deleted_names: clew_engine::DeletedNames::default(),
     }
 }

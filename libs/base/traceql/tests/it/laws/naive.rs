@@ -401,17 +401,7 @@ fn stored_values(field: &ScopedField, span: &Span) -> Vec<Static> {
     };
     match field {
         ScopedField::Attribute(scope, name) => {
-            let name: &str = name;
-            let read_value = |part: &EventOrLink| part.attributes.get(name).cloned();
-            match scope {
-                AttributeScope::Span => span.span.get(name).cloned().into_iter().collect(),
-                AttributeScope::Resource => span.resource.get(name).cloned().into_iter().collect(),
-                AttributeScope::Instrumentation => {
-                    span.instrumentation.get(name).cloned().into_iter().collect()
-                }
-                AttributeScope::Event => all(&span.events, &read_value),
-                AttributeScope::Link => all(&span.links, &read_value),
-            }
+            span.attribute_sets(*scope).iter().filter_map(|set| set.get(&**name).cloned()).collect()
         }
         ScopedField::Intrinsic(intrinsic) => {
             let read_value = |part: &EventOrLink| find(&part.intrinsics, *intrinsic);

@@ -132,11 +132,9 @@ fn on_one_field(leaves: &LeafStrategies) -> BoxedStrategy<FieldExpr> {
     let tests = vec((compare_op(), leaves.literal.clone()), 2..4);
     (leaves.field.clone(), tests, any::<bool>())
         .prop_map(|(field, tests, all)| {
-            let terms = tests.into_iter().map(|(op, literal)| FieldExpr::Compare {
-                op,
-                left: Box::new(FieldExpr::Field(field.clone())),
-                right: Box::new(FieldExpr::Literal(literal)),
-            });
+            let terms = tests
+                .into_iter()
+                .map(|(op, literal)| FieldExpr::compare(field.clone(), op, literal));
             if all { FieldExpr::and(terms) } else { FieldExpr::or(terms) }
         })
         .boxed()
