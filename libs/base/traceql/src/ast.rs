@@ -390,6 +390,14 @@ impl FieldExpr {
         FieldExpr::compare(field, CompareOp::Eq, Static::string(text))
     }
 
+    /// The terms of `&&`, or else the expression itself.
+    pub fn conjuncts(&self) -> &[FieldExpr] {
+        match self {
+            FieldExpr::And(terms) => terms,
+            other => std::slice::from_ref(other),
+        }
+    }
+
     /// All of the terms, in normal form.
     pub fn and(terms: impl IntoIterator<Item = FieldExpr>) -> FieldExpr {
         let mut flat = Vec::new();

@@ -76,13 +76,11 @@ impl Parser {
                 }
             });
         }
-        match quantiles.is_empty() {
-            true => self.close_arguments(MEASURE_HINT)?,
-            false => self.expect(")")?,
-        }
         if quantiles.is_empty() {
+            self.close_arguments(MEASURE_HINT)?;
             return Err(self.error_here("quantile_over_time needs at least one quantile"));
         }
+        self.expect(")")?;
         Ok(MetricsFunction::QuantileOverTime(field, quantiles))
     }
 

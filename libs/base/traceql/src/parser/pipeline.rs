@@ -229,18 +229,14 @@ impl Parser {
         left: PipelineNode,
         right: PipelineNode,
     ) -> ParseResult<PipelineNode> {
-        let spanset_op = SpansetOp::from_text(symbol);
         let compare_op = CompareOp::ALL.into_iter().find(|op| op.as_str() == symbol);
         let arithmetic_op = ArithmeticOp::ALL.into_iter().find(|op| op.as_str() == symbol);
-        match (left, right) {
-            (PipelineNode::Spanset(left), PipelineNode::Spanset(right)) if spanset_op.is_some() => {
-                let Some(op) = spanset_op else {
-                    return Err(ErrorAtOffset::new(offset, "operator is missing"));
-                };
+        match (left, right, SpansetOp::from_text(symbol)) {
+            (PipelineNode::Spanset(left), PipelineNode::Spanset(right), Some(op)) => {
                 let (left, right) = (Box::new(left), Box::new(right));
                 Ok(PipelineNode::Spanset(SpansetExpr::Binary { op, left, right }))
             }
-            (PipelineNode::Scalar(left), PipelineNode::Scalar(right)) => {
+            (PipelineNode::Scalar(left), PipelineNode::Scalar(right), _) => {
                 match (compare_op, arithmetic_op) {
                     (Some(op), _) => {
                         let filter = ScalarFilter { op, left, right };
@@ -259,11 +255,12 @@ impl Parser {
             (
                 left @ (PipelineNode::Metrics(_) | PipelineNode::Scalar(_)),
                 right @ PipelineNode::Metrics(_),
+                _,
             )
-            | (left @ PipelineNode::Metrics(_), right @ PipelineNode::Scalar(_)) => {
+            | (left @ PipelineNode::Metrics(_), right @ PipelineNode::Scalar(_), _) => {
                 self.combine_metrics(offset, symbol, left, right)
             }
-            (left, right) => {
+            (left, right, _) => {
                 Err(operand_mismatch_error(offset, symbol, left.describe(), right.describe()))
             }
         }

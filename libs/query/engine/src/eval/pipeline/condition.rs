@@ -201,6 +201,7 @@ pub(super) fn stages_condition(
 }
 
 fn spansets_condition(spansets: &SpansetPlan, filters: &[PipelineFilter]) -> TraceCondition {
+    let of = |side: &SpansetPlan| spansets_condition(side, filters);
     match spansets {
         SpansetPlan::Except(_) => TraceCondition::All,
         SpansetPlan::Filter(filter) | SpansetPlan::AnySpan(filter) => match filters.get(*filter) {
@@ -212,21 +213,14 @@ fn spansets_condition(spansets: &SpansetPlan, filters: &[PipelineFilter]) -> Tra
             }
             _ => TraceCondition::Has(*filter),
         },
-        SpansetPlan::Both(left, right) => TraceCondition::and([
-            spansets_condition(left, filters),
-            spansets_condition(right, filters),
-        ]),
-        SpansetPlan::Either(left, right) => TraceCondition::or([
-            spansets_condition(left, filters),
-            spansets_condition(right, filters),
-        ]),
+        SpansetPlan::Both(left, right) => TraceCondition::and([of(left), of(right)]),
+        SpansetPlan::Either(left, right) => TraceCondition::or([of(left), of(right)]),
         SpansetPlan::Related { operator, left, right } => match operator.form {
-            StructuralForm::Plain | StructuralForm::Union => TraceCondition::and([
-                spansets_condition(left, filters),
-                spansets_condition(right, filters),
-            ]),
+            StructuralForm::Plain | StructuralForm::Union => {
+                TraceCondition::and([of(left), of(right)])
+            }
             // The left side may match nothing.
-            StructuralForm::Negated => spansets_condition(right, filters),
+            StructuralForm::Negated => of(right),
         },
         SpansetPlan::Pipeline(stages) => stages_condition(stages, filters),
     }
@@ -270,16 +264,15 @@ fn collect_scalar_conditions(
 /// Conditions on the parent of a matching span, which some other span of the trace must therefore
 /// meet. They are rewritten as conditions on that span itself.
 pub(super) fn parent_conditions(filter: &FieldExpr) -> Vec<Prefilter> {
-    let terms = match filter {
-        FieldExpr::And(terms) => terms.as_slice(),
-        other => std::slice::from_ref(other),
-    };
     let of_parent = |term: &&FieldExpr| {
         let fields = term.fields();
         !fields.is_empty() && fields.iter().all(FieldRef::is_parent)
     };
-    let existing =
-        terms.iter().filter(of_parent).map(|term| prefilter(&without_parent_scope(term)));
+    let existing = filter
+        .conjuncts()
+        .iter()
+        .filter(of_parent)
+        .map(|term| prefilter(&without_parent_scope(term)));
     existing.filter(|existing| !existing.is_all()).collect()
 }
 
@@ -289,11 +282,7 @@ fn without_parent_scope(expr: &FieldExpr) -> FieldExpr {
     match expr {
         FieldExpr::Literal(_) | FieldExpr::Phrase(_) | FieldExpr::Wildcard(_) => expr.clone(),
         FieldExpr::Field(FieldRef::Attribute { scope, name, .. }) => {
-            FieldExpr::Field(FieldRef::Attribute {
-                parent: false,
-                scope: *scope,
-                name: name.clone(),
-            })
+            FieldExpr::Field(FieldRef::attribute(*scope, name))
         }
         FieldExpr::Field(field) => FieldExpr::Field(field.clone()),
         FieldExpr::Not(inner) => FieldExpr::Not(boxed(inner)),

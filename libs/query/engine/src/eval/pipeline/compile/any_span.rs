@@ -10,13 +10,9 @@ use super::{CompiledStage, PipelineCompiler, SpansetPlan};
 impl PipelineCompiler {
     /// The conditions on the trace come first, and then one filter with those on the span.
     pub(super) fn across_spans(&mut self, filter: &FieldExpr) -> SpansetPlan {
-        let terms = match filter {
-            FieldExpr::And(terms) => terms.as_slice(),
-            other => std::slice::from_ref(other),
-        };
         let (mut plans, mut on_span) = (Vec::new(), Vec::new());
         let mut bounds: BTreeMap<&str, Vec<FieldExpr>> = BTreeMap::new();
-        for term in terms {
+        for term in filter.conjuncts() {
             match as_comparison(term) {
                 // Both ends of a range have to hold for the same value.
                 Some((name, op, value)) if op.is_ordering() => {
@@ -113,9 +109,5 @@ fn unscoped(name: &str) -> Box<FieldExpr> {
 }
 
 fn compare(name: &str, op: CompareOp, value: &Static) -> FieldExpr {
-    FieldExpr::Compare {
-        op,
-        left: unscoped(name),
-        right: Box::new(FieldExpr::Literal(value.clone())),
-    }
+    FieldExpr::compare(FieldRef::attribute(None, name), op, value.clone())
 }
