@@ -295,11 +295,12 @@ pub struct CauseReport {
 }
 
 /// How a cause made requests slower, or fail.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS))]
 #[serde(rename_all = "snake_case")]
 pub enum CauseKind {
     /// The service itself is slower.
+    #[default]
     OwnTime,
     /// Calls take longer outside of the called service: in the network, in queues, or while waiting
     /// for a connection.
@@ -386,11 +387,12 @@ impl RequestMetric {
 }
 
 /// The unit of a figure that has changed.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS))]
 #[serde(rename_all = "snake_case")]
 pub enum CauseUnit {
     /// Milliseconds per visit or call.
+    #[default]
     Ms,
     /// Calls per visit of the caller.
     Calls,

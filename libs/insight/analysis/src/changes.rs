@@ -24,6 +24,7 @@ use clew_traceql::conditions::{all_of, equals};
 
 use self::span_versions::{SpanVersionReader, request_filter};
 use crate::reader::TenantReader;
+use crate::requests::select_counts;
 use crate::services::suggest;
 
 /// Maximum number of releases in a result, of the operations of each, and of each other kind of change.
@@ -144,7 +145,7 @@ pub async fn find_changes(
     let find = move |_: &ChangeTimeline, calls: &Rollup| of_calls.find_dependency_changes(calls);
     // Requests tell by which rules the calls were counted.
     let families = FamilySet::from_slice(&[SeriesFamily::Calls, SeriesFamily::Requests]);
-    let calls = RollupSelection { families, ..count_selection(SeriesFamily::Calls) };
+    let calls = RollupSelection { families, ..select_counts(SeriesFamily::Calls) };
     let mut dependencies = changes.evaluate(calls, find).await?;
     dependencies.retain(|PresenceChange { subject, .. }| {
         // Peers have no namespace, so the service that uses them decides.
@@ -206,20 +207,10 @@ pub(crate) async fn releases_near(
     Ok(releases)
 }
 
-/// The counts of a family, without details.
-fn count_selection(family: SeriesFamily) -> RollupSelection {
-    RollupSelection {
-        families: FamilySet::from_slice(&[family]),
-        histograms: FamilySet::NONE,
-        names: false,
-        ..RollupSelection::ALL
-    }
-}
-
 /// The counts of spans by version.
 fn version_selection(services: ServiceSet) -> RollupSelection {
     let dimensions = Some(vec![SERVICE_VERSION.into()]);
-    RollupSelection { services, dimensions, ..count_selection(SeriesFamily::Operations) }
+    RollupSelection { services, dimensions, ..select_counts(SeriesFamily::Operations) }
 }
 
 /// Reads what is needed for one timeline.
@@ -311,7 +302,7 @@ impl<'a> ChangeReader<'a> {
                 Some(service) => ServiceSet::Named(vec![Arc::clone(service)]),
                 None => ServiceSet::partition(number, count),
             };
-            let counts = count_selection(SeriesFamily::Operations);
+            let counts = select_counts(SeriesFamily::Operations);
             let can_divide = only.is_none() && count < PARTITIONS_MAX;
             match self.read(RollupSelection { services, names: true, ..counts }, self.scope).await {
                 Err(error) if memory_budget::is_too_large(&error) && can_divide => {

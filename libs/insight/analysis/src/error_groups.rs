@@ -24,12 +24,13 @@ use clew_diagnose::errors::{
 use clew_model::semconv::{ErrorDescription, TraceFailure};
 use clew_model::time::HOUR_MINUTES;
 use clew_model::{TimeRange, UnixNanos};
-use clew_rollup::{FailureSeries, MINUTE_NANOS, Minute, ServiceIdentity, ServiceScope};
+use clew_rollup::{FailureSeries, Minute, ServiceIdentity, ServiceScope};
 use clew_runtime::ServiceError;
 use clew_runtime::memory_budget::{self, MemoryReservation};
 
 use self::filters::SamplingStratum;
 use self::filters::group_filter;
+use crate::minutes::{start_of, to_nanos};
 use crate::reader::TenantReader;
 
 /// The default baseline is as long as the window, but at least this many minutes.
@@ -325,7 +326,6 @@ fn rank(groups: &mut [ReportedGroup]) {
 }
 
 fn time_range(minutes: &Range<Minute>) -> TimeRange {
-    let [start, end] =
-        [minutes.start, minutes.end].map(|at| u64::from(at).saturating_mul(MINUTE_NANOS));
-    TimeRange { start: UnixNanos(start), end: UnixNanos(end.saturating_sub(1).max(1)) }
+    let end = UnixNanos(to_nanos(minutes.end).saturating_sub(1).max(1));
+    TimeRange { start: start_of(minutes.start), end }
 }

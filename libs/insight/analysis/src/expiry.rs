@@ -6,10 +6,11 @@ use std::ops::Range;
 use clew_coordinator::{EXPIRED, MissingSources};
 use clew_model::time::{HOUR_MINUTES, format_rfc3339};
 use clew_model::{TimeRange, UnixNanos};
-use clew_rollup::{MINUTE_NANOS, Minute, to_minute};
+use clew_rollup::{Minute, to_minute};
 use clew_runtime::ServiceError;
 
 use crate::TenantReader;
+use crate::minutes::{start_of, to_nanos};
 
 /// The minutes for which rollups can answer in place of the requested ones.
 #[derive(Debug)]
@@ -44,10 +45,10 @@ impl TenantReader<'_> {
         self,
         requested: &Range<Minute>,
     ) -> Result<StoredRange, ServiceError> {
-        let time = |minute: Minute| UnixNanos(u64::from(minute).saturating_mul(MINUTE_NANOS));
         // A range with the first minute of an hour has the whole sum of that hour.
         let end = requested.end.next_multiple_of(HOUR_MINUTES);
-        let range = TimeRange { start: UnixNanos(time(requested.start).0 + 1), end: time(end) };
+        let range =
+            TimeRange { start: UnixNanos(to_nanos(requested.start) + 1), end: start_of(end) };
         let (mut minutes, mut missing) = (requested.clone(), MissingSources::default());
         let expired = Box::pin(self.expired_spans(range, &mut missing)).await?.expired;
         if expired.is_known() {
@@ -55,7 +56,7 @@ impl TenantReader<'_> {
             minutes.end = minutes.end.max(hour_of(expired.end).end);
         }
         if minutes != *requested {
-            let [start, end] = [minutes.start, minutes.end].map(time).map(format_rfc3339);
+            let [start, end] = [minutes.start, minutes.end].map(start_of).map(format_rfc3339);
             missing.add(
                 EXPIRED,
                 format!("spans until {}", format_rfc3339(UnixNanos(expired.end))),

@@ -11,6 +11,7 @@ mod minutes;
 pub mod operation_tree;
 pub mod owners;
 mod reader;
+mod requests;
 pub mod services;
 mod span_counts;
 pub mod usage;

@@ -9,21 +9,23 @@ use clew_api::operation_tree::{OperationTreeResponse, RequestSample, SLOWEST_SHA
 use clew_coordinator::queries::export::ExportStep;
 use clew_coordinator::request::SearchRequest;
 use clew_coordinator::{MissingSources, PartialResult};
+use clew_diagnose::changes::is_entry_kind;
 use clew_diagnose::encode::{rounded, time};
 use clew_diagnose::operation_tree::{EndpointSelector, OperationTree, SampledPeriod};
+use clew_diagnose::pattern_condition;
 use clew_model::Trace;
 use clew_model::otlp::round_count;
 use clew_rollup::{
     FamilySet, Minute, OVERFLOW_NAME, RollupSelection, RollupSeries, SeriesFamily, SeriesStats,
-    ServiceScope, ServiceSet, id_pattern, without_ids,
+    ServiceScope, ServiceSet, without_ids,
 };
 use clew_runtime::{ServiceError, memory_budget};
-use clew_traceql::Static;
-use clew_traceql::conditions::{all_of, equals, service_equals};
+use clew_traceql::conditions::{all_of, service_equals};
 
 use crate::TenantReader;
 use crate::minutes::time_range;
-use crate::services::{is_request, suggest};
+use crate::requests::select_counts;
+use crate::services::suggest;
 
 /// Maximum number of traces from a period. A sample of large ones ends after the second number of spans.
 const TRACES_MAX: usize = 200;
@@ -140,14 +142,13 @@ impl EndpointScan<'_> {
         &mut self,
         minutes: &Range<Minute>,
     ) -> Result<OperationTotals, ServiceError> {
-        let families = FamilySet::NONE.with(SeriesFamily::Operations);
+        let counts = select_counts(SeriesFamily::Operations);
         let selection = RollupSelection {
             minutes: minutes.clone(),
-            step: RollupSelection::WHOLE_RANGE,
-            families,
-            histograms: if self.request.is_slowest { families } else { FamilySet::NONE },
+            names: true,
+            histograms: if self.request.is_slowest { counts.families } else { FamilySet::NONE },
             services: ServiceSet::Named(vec![self.request.service.as_str().into()]),
-            ..RollupSelection::ALL
+            ..counts
         };
         let read = self.reader.rollups(&selection.in_scope(&self.request.scope)).await?;
         self.missing.merge(read.missing);
@@ -156,10 +157,10 @@ impl EndpointScan<'_> {
             if let RollupSeries::Operation { name, kind, .. } = series {
                 let total = totals.entry(without_ids(name).into()).or_default();
                 // A client's span may have the name of the request that it serves.
-                if is_request(*kind) && !total.is_served {
+                if is_entry_kind(*kind) && !total.is_served {
                     *total = OperationTotal { is_served: true, parts: BTreeMap::new() };
                 }
-                if is_request(*kind) == total.is_served {
+                if is_entry_kind(*kind) == total.is_served {
                     total.parts.entry(series.multiplier().to_bits()).or_default().merge(stats);
                 }
             }
@@ -179,10 +180,7 @@ impl EndpointScan<'_> {
         let total = totals.get(operation).cloned().unwrap_or_default();
         let nanos_min = total.slowest_nanos().filter(|_| request.is_slowest);
         let stored: u64 = total.parts.values().map(|stats| stats.count).sum();
-        let name = match id_pattern(operation) {
-            Some(pattern) => format!("name =~ {}", Static::string(&pattern)),
-            None => equals("name", operation),
-        };
+        let name = pattern_condition("name", operation);
         let duration = nanos_min.map(|nanos| format!("duration >= {nanos}ns"));
         let conditions = [service_equals(&request.service), name].into_iter();
         let query = format!(

@@ -12,7 +12,8 @@ use clew_traceql::{AttributeScope, FieldRef};
 
 use crate::TenantReader;
 use crate::minutes::time_range;
-use crate::span_counts::ServiceCountQuery;
+use crate::requests::trace_search;
+use crate::span_counts::count_by_service;
 
 /// The last minutes of a range that are searched in turn. So only quiet services are searched for long.
 const LOOKBACK_MINUTES: [u32; 3] = [2, HOUR_MINUTES, 24 * HOUR_MINUTES];
@@ -43,14 +44,8 @@ pub async fn find_owners(
             earliest = recent;
         }
     }
-    let any = SearchRequest {
-        query: format!("{{ {has_owner} }}").into(),
-        range: Some(time_range(earliest, minutes.end)),
-        limit: 1,
-        spans_per_spanset: 1,
-        exemplars_only: true,
-        ..SearchRequest::default()
-    };
+    let any = trace_search(&format!("{{ {has_owner} }}"), time_range(earliest, minutes.end), 1);
+    let any = SearchRequest { exemplars_only: true, ..any };
     if reader.search(&any).await?.value.response.traces.is_empty() {
         return Ok(owners);
     }
@@ -59,12 +54,9 @@ pub async fn find_owners(
         let names = Vec::from_iter(BTreeSet::from_iter(services.iter().map(|of| of.name.clone())));
         for names in names.chunks(NAMES_MAX).filter(|_| start < end) {
             let is_named = any_of(names.iter().map(|name| service_equals(name)));
-            let query = ServiceCountQuery {
-                condition: &format!("{has_owner} && {is_named}"),
-                minutes: start..end,
-                by: &field,
-            };
-            let mut counts = Vec::from_iter(query.run(reader, reader.limits()).await?);
+            let condition = format!("{has_owner} && {is_named}");
+            let counts = count_by_service(reader, &condition, start..end, &field).await?;
+            let mut counts = Vec::from_iter(counts);
             counts.sort_by(|a, b| b.1.total_cmp(&a.1));
             for ((service, owner), _) in counts {
                 if !owner.is_empty() && services.remove(&service) {

@@ -28,7 +28,6 @@ mod totals;
 mod traffic;
 
 pub(crate) use self::drift::{DriftFinder, ServiceDrift, ServiceDrifts};
-pub(crate) use self::totals::is_request;
 pub use directory::{list_scopes, list_services};
 pub use excerpt::ExcerptRequest;
 pub use graph::{ServiceGraphRequest, service_graph};

@@ -16,8 +16,8 @@ use clew_coordinator::{MissingSources, PartialResult};
 use clew_model::otlp::round_count;
 use clew_model::{TimeRange, Trace, UnixNanos};
 use clew_rollup::{
-    CallSide, FamilySet, MINUTE_NANOS, Minute, RequestKind, RollupSelection, RollupSeries,
-    SHORT_STEP_MINUTES, SeriesFamily, ServiceIdentity, ServiceScope, ServiceSet, USER_SERVICE,
+    CallSide, Minute, RequestKind, RollupSelection, RollupSeries, SHORT_STEP_MINUTES, SeriesFamily,
+    ServiceIdentity, ServiceScope, ServiceSet, USER_SERVICE,
 };
 use clew_runtime::ServiceError;
 use clew_runtime::memory_budget::{self, MemoryReservation};
@@ -28,6 +28,8 @@ pub use self::forecast::{ForecastRequest, ForecastSubject, forecast_sampling};
 pub use self::sample_cache::UsageSampleCache;
 use self::sample_cache::{CachedSample, SampleOrigin};
 use crate::TenantReader;
+use crate::minutes::start_of;
+use crate::requests::select_counts;
 use crate::services::suggest;
 
 /// A sample of large traces ends early, after this many spans.
@@ -111,8 +113,7 @@ struct UsageScan<'a> {
 }
 
 fn time_range(minutes: &Range<Minute>) -> TimeRange {
-    let time = |minute: Minute| UnixNanos(u64::from(minute).saturating_mul(MINUTE_NANOS));
-    TimeRange { start: time(minutes.start), end: time(minutes.end) }
+    TimeRange { start: start_of(minutes.start), end: start_of(minutes.end) }
 }
 
 fn narrow(all: RollupSelection, service: Option<&str>, scope: &ServiceScope) -> RollupSelection {
@@ -189,13 +190,8 @@ impl<'a> UsageScan<'a> {
     }
 
     async fn count_requests(&mut self, minutes: &Range<Minute>) -> Result<Option<RequestUsage>> {
-        let all = RollupSelection {
-            minutes: minutes.clone(),
-            step: RollupSelection::WHOLE_RANGE,
-            families: FamilySet::NONE.with(SeriesFamily::Requests),
-            histograms: FamilySet::NONE,
-            ..RollupSelection::ALL
-        };
+        let requests = select_counts(SeriesFamily::Requests);
+        let all = RollupSelection { minutes: minutes.clone(), names: true, ..requests };
         let UsageRequest { service, scope, .. } = self.request;
         let selection = RollupSelection { weights: true, ..narrow(all, service.as_deref(), scope) };
         let read = self.reader.rollups(&selection).await?;
@@ -240,11 +236,9 @@ impl<'a> UsageScan<'a> {
     ) -> Result<BTreeMap<ServiceIdentity, u64>> {
         let selection = RollupSelection {
             minutes: minutes.clone(),
-            step: RollupSelection::WHOLE_RANGE,
-            families: FamilySet::NONE.with(SeriesFamily::Calls),
-            histograms: FamilySet::NONE,
+            names: true,
             services: ServiceSet::Named(vec![USER_SERVICE.into()]),
-            ..RollupSelection::ALL
+            ..select_counts(SeriesFamily::Calls)
         };
         let read = self.reader.rollups(&selection.in_scope(&ServiceScope::ALL)).await?;
         self.missing.merge(read.missing);

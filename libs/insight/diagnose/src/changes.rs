@@ -20,7 +20,7 @@ pub use presence::{PresenceChange, PresenceTransition};
 pub use releases::{ServiceRelease, continue_canary, find_releases, find_undated_versions};
 pub use timeline::{ChangeTimeline, StepCounts};
 pub use topology::{Dependency, OperationChanges, ServiceOperation, ServiceTraffic};
-pub use versions::{VersionTable, VersionTraffic};
+pub use versions::{VersionTable, VersionTraffic, is_entry_kind};
 
 #[cfg(test)]
 mod tests;

@@ -23,7 +23,7 @@ use crate::thresholds::{STEPS_ENOUGH, TRACES_ENOUGH, TRACES_MIN};
 const REPETITION_GROWTH_MIN: f64 = 1.5;
 
 /// A significant change for the worse. It may still turn out to follow from another.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct CauseCandidate {
     pub(crate) kind: CauseKind,
     /// Only matters for [`CauseKind::Error`].
@@ -72,31 +72,7 @@ pub(crate) struct CauseCandidate {
 
 impl CauseCandidate {
     fn new(kind: CauseKind, unit: CauseUnit, site: FaultSite, period: FaultPeriod) -> Self {
-        CauseCandidate {
-            kind,
-            outcome: BadOutcome::Failed,
-            site,
-            culprit: site.service,
-            operation: Arc::default(),
-            period,
-            each: (0.0, 0.0),
-            unit,
-            slow_tail: None,
-            main_delay_ms: 0.0,
-            affected: 0.0,
-            requests: 0.0,
-            is_faint: false,
-            is_overshadowed: false,
-            loss: TrafficLoss::Unexplained,
-            added_ms: 0.0,
-            impact: 0.0,
-            harm: 0.0,
-            queues: Vec::new(),
-            backlog: None,
-            delayed: 0.0,
-            stopped: None,
-            symptoms: Vec::new(),
-        }
+        CauseCandidate { kind, unit, site, culprit: site.service, period, ..Default::default() }
     }
 
     pub(crate) const fn is_slowdown(&self) -> bool {

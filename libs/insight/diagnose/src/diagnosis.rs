@@ -232,7 +232,7 @@ pub struct ChangeBreakdown {
 }
 
 /// Something that made requests slower, or fail.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, Default, PartialEq)]
 pub struct Cause {
     /// The service that is slow, is called, or fails.
     pub service: Arc<str>,
@@ -318,50 +318,7 @@ pub struct Cause {
 impl Cause {
     /// A cause of which nothing else is known yet.
     pub fn new(kind: CauseKind, service: Arc<str>) -> Cause {
-        Cause {
-            service,
-            namespace: Arc::default(),
-            environment: Arc::default(),
-            ambiguous: Vec::new(),
-            shows_namespaces: false,
-            addresses: Vec::new(),
-            is_server_unknown: false,
-            background_kinds: &[],
-            is_rejection: false,
-            endpoint: None,
-            is_diluted: false,
-            other_queues: Vec::new(),
-            is_traced: true,
-            kind,
-            operation: Arc::default(),
-            caller: Arc::default(),
-            callee: Arc::default(),
-            queue: Arc::default(),
-            minutes: 0..0,
-            normal_minutes: 0..0,
-            is_over: false,
-            harm: 0.0,
-            ms_per_request: 0.0,
-            share: 0.0,
-            exclusive_ms_per_request: 0.0,
-            exclusive_share: 0.0,
-            affected: None,
-            series: None,
-            each: (0.0, 0.0),
-            unit: CauseUnit::Ms,
-            slow_tail: None,
-            site_share: 0.0,
-            load: None,
-            is_faint: false,
-            is_overshadowed: false,
-            loss: TrafficLoss::Unexplained,
-            impact: None,
-            stopped: None,
-            rule: None,
-            release: None,
-            extent: CauseExtent::default(),
-            found: SpanEvidence::default(),
-        }
+        Cause { service, kind, is_traced: true, ..Cause::default() }
     }
 
     /// The symptom that this cause explains.

@@ -42,6 +42,7 @@ pub use evidence::{
 pub use harm::{HarmSortKey, UserHarm, delay_harm, lag_harm};
 pub use input::{DiagnosisInput, DiagnosisQuery, LagHistory, QueueEdge, SegmentRollup};
 pub use report::headline_of;
+pub use report::requests::pattern_condition;
 pub use segments::{COARSE_STEPS_MAX, TimeSegment};
 pub use stats::is_significant_rise;
 pub use suspects::{DiagnosisSuspects, LastingFailure, UndatedChange, find_suspects};

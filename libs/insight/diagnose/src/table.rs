@@ -22,7 +22,7 @@ use crate::thresholds::AWAITED_MESSAGES_SHARE_MIN;
 
 /// Where requests spend time and fail: in a service, or on the way to it. Whole spans are not
 /// compared, because a slow service makes all its callers slow.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct FaultSite {
     /// The service that works or is called. If the server of a call is unknown, its client.
     pub(crate) service: usize,

@@ -34,6 +34,22 @@ fn request_series(class: RequestClass) -> RollupSeries {
     RollupSeries::Request { class, dimensions: Dimensions::default() }
 }
 
+fn visit_series(class: &RequestClass, name: &str, operation: &str) -> RollupSeries {
+    let (class, operation, dimensions) = (class.clone(), operation.into(), Dimensions::default());
+    RollupSeries::Own { class, service: service(name), operation, dimensions }
+}
+
+fn gap_series(class: &RequestClass, ends: [&str; 2], operation: &str) -> RollupSeries {
+    let [client, server] = ends.map(service);
+    let (class, operation, dimensions) = (class.clone(), operation.into(), Dimensions::default());
+    RollupSeries::Gap { class, client, server, operation, dimensions }
+}
+
+fn call_series(ends: [&str; 2], connection: ConnectionType, side: CallSide) -> RollupSeries {
+    let [client, server] = ends.map(service);
+    RollupSeries::Call { client, server, connection, side, detail: Default::default() }
+}
+
 fn by_minute(rollup: &Rollup) -> Vec<SegmentRollup> {
     vec![SegmentRollup {
         segment: TimeSegment { minutes: 0..Minute::MAX, step: 1 },
@@ -102,34 +118,16 @@ impl ShopTraffic {
         let mut request = 0;
         for (name, ms) in &self.own {
             let errors = self.errors.iter().find(|(failing, _)| failing == name).map_or(0, |f| f.1);
-            let series = RollupSeries::Own {
-                dimensions: Dimensions::default(),
-                class: class.clone(),
-                service: service(name),
-                operation: format!("do {name}").into(),
-            };
+            let series = visit_series(&class, name, &format!("do {name}"));
             count(series, *ms, VISITS * visits(name), errors);
             request += ms * visits(name);
         }
         for (from, to, ms, times) in &self.gaps {
-            let series = RollupSeries::Gap {
-                dimensions: Dimensions::default(),
-                class: class.clone(),
-                client: service(from),
-                server: service(to),
-                operation: format!("do {to}").into(),
-            };
+            let series = gap_series(&class, [from, to], &format!("do {to}"));
             count(series, *ms, VISITS * times, 0);
             request += ms * times;
             for side in [CallSide::Client, CallSide::Server] {
-                let (client, server) = (service(from), service(to));
-                let series = RollupSeries::Call {
-                    client,
-                    server,
-                    connection: ConnectionType::Direct,
-                    side,
-                    detail: Default::default(),
-                };
+                let series = call_series([from, to], ConnectionType::Direct, side);
                 let own = self.own.iter().find(|(name, _)| name == to).unwrap().1;
                 count(series, *ms + own, VISITS * times, 0);
             }
@@ -141,19 +139,27 @@ impl ShopTraffic {
     }
 }
 
-fn diagnose_case(change: impl Fn(&mut ShopTraffic)) -> Diagnosis {
-    diagnose_window(FAULT, change)
+fn diagnose_window(window: Range<Minute>, change: impl Fn(&mut ShopTraffic)) -> Diagnosis {
+    diagnose_rollup(&count_shop(change), &DiagnosisQuery::new(window))
 }
 
-fn diagnose_window(window: Range<Minute>, change: impl Fn(&mut ShopTraffic)) -> Diagnosis {
+fn count_shop(change: impl Fn(&mut ShopTraffic)) -> Rollup {
     let mut rollup = Rollup::default();
     for minute in FIRST..FAULT.end {
         let mut shop = ShopTraffic::at(minute);
         change(&mut shop);
         shop.count(&mut rollup);
     }
-    let query = DiagnosisQuery::new(window);
-    diagnose_rollup(&rollup, &query)
+    rollup
+}
+
+/// Diagnoses a shop that is changed in the minutes of the fault.
+fn diagnose_fault(window: Range<Minute>, fault: impl Fn(&mut ShopTraffic)) -> Diagnosis {
+    diagnose_window(window, |shop| {
+        if shop.is_in_fault() {
+            fault(shop);
+        }
+    })
 }
 
 #[track_caller]
@@ -169,18 +175,14 @@ fn assert_first_cause(found: &Diagnosis, kind: CauseKind, service: &str, caller:
 
 #[test]
 fn no_service_is_blamed_without_a_fault() {
-    let found = diagnose_case(|_| {});
+    let found = diagnose_window(FAULT, |_| {});
     assert!(found.causes.is_empty(), "{found:#?}");
     assert!(found.verdict().starts_with("nothing got worse: p99 "), "{}", found.verdict());
 }
 
 #[test]
 fn a_slow_service_is_found_and_not_its_callers() {
-    let found = diagnose_case(|shop| {
-        if shop.is_in_fault() {
-            *shop.own_ms_mut("stock") = 60;
-        }
-    });
+    let found = diagnose_fault(FAULT, |shop| *shop.own_ms_mut("stock") = 60);
     assert_first_cause(&found, CauseKind::OwnTime, "stock", "");
     assert!((30.0..45.0).contains(&found.causes[0].ms_per_request), "{found:#?}");
     assert!(found.explained > 0.9, "{found:#?}");
@@ -189,21 +191,13 @@ fn a_slow_service_is_found_and_not_its_callers() {
 
 #[test]
 fn a_slow_call_is_distinguished_from_a_slow_service() {
-    let found = diagnose_case(|shop| {
-        if shop.is_in_fault() {
-            shop.gaps[2].2 = 50;
-        }
-    });
+    let found = diagnose_fault(FAULT, |shop| shop.gaps[2].2 = 50);
     assert_first_cause(&found, CauseKind::Call, "mail", "web");
 }
 
 #[test]
 fn repeated_calls_are_found() {
-    let found = diagnose_case(|shop| {
-        if shop.is_in_fault() {
-            shop.gaps[2].3 = 6;
-        }
-    });
+    let found = diagnose_fault(FAULT, |shop| shop.gaps[2].3 = 6);
     assert_first_cause(&found, CauseKind::MoreCalls, "mail", "web");
     let calls = found.causes[0].each;
     assert!((0.9..1.1).contains(&calls.0) && (5.9..6.1).contains(&calls.1), "{calls:?}");
@@ -211,22 +205,14 @@ fn repeated_calls_are_found() {
 
 #[test]
 fn more_expensive_requests_are_no_fault_of_a_service() {
-    let found = diagnose_case(|shop| {
-        if shop.is_in_fault() {
-            shop.searches = 40;
-        }
-    });
+    let found = diagnose_fault(FAULT, |shop| shop.searches = 40);
     assert_first_cause(&found, CauseKind::Mix, "web", "");
     assert_eq!(&*found.causes[0].operation, "search");
 }
 
 #[test]
 fn failures_are_found_where_they_begin() {
-    let found = diagnose_case(|shop| {
-        if shop.is_in_fault() {
-            shop.errors = vec![("stock", 12)];
-        }
-    });
+    let found = diagnose_fault(FAULT, |shop| shop.errors = vec![("stock", 12)]);
     assert_eq!(found.changed.about, Symptom::Errors);
     assert_first_cause(&found, CauseKind::Error, "stock", "");
     assert_eq!(found.verdict(), "stock fails in do stock");
@@ -235,11 +221,7 @@ fn failures_are_found_where_they_begin() {
 #[test]
 fn the_window_need_not_be_exact() {
     for window in [1_022..1_024, 1_016..1_024, 1_005..1_024] {
-        let found = diagnose_window(window.clone(), |shop| {
-            if shop.is_in_fault() {
-                *shop.own_ms_mut("stock") = 60;
-            }
-        });
+        let found = diagnose_fault(window.clone(), |shop| *shop.own_ms_mut("stock") = 60);
         let first = found.causes.first().unwrap_or_else(|| panic!("{window:?}: {found:#?}"));
         assert_eq!((&*first.service, first.kind), ("stock", CauseKind::OwnTime), "{window:?}");
         assert!(found.changed.minutes.start >= FAULT.start, "{window:?}: {found:#?}");
@@ -255,14 +237,8 @@ fn the_verdict_reports_missing_data() {
 
 #[test]
 fn a_service_filter_includes_downstream_services() {
-    let mut rollup = Rollup::default();
-    for minute in FIRST..FAULT.end {
-        let mut shop = ShopTraffic::at(minute);
-        if shop.is_in_fault() {
-            *shop.own_ms_mut("mail") = 50;
-        }
-        shop.count(&mut rollup);
-    }
+    let rollup =
+        count_shop(|shop| *shop.own_ms_mut("mail") = if shop.is_in_fault() { 50 } else { 5 });
     let diagnose_case = |service: &str| {
         let service = Some(service.to_owned());
         let query = DiagnosisQuery { service, ..DiagnosisQuery::new(FAULT) };
@@ -276,41 +252,30 @@ fn a_service_filter_includes_downstream_services() {
 
 #[test]
 fn requests_that_queue_up_before_a_waiting_service_are_no_cause() {
-    let found = diagnose_case(|shop| {
-        if shop.is_in_fault() {
-            (*shop.own_ms_mut("stock"), shop.gaps[0].2) = (900, 2_000);
-        }
-    });
+    let found =
+        diagnose_fault(FAULT, |shop| (*shop.own_ms_mut("stock"), shop.gaps[0].2) = (900, 2_000));
     assert_first_cause(&found, CauseKind::OwnTime, "stock", "");
     assert_eq!(found.causes.len(), 1);
 }
 
 #[test]
 fn repeated_calls_take_time_to_make() {
-    let found = diagnose_case(|shop| {
-        if shop.is_in_fault() {
-            (shop.gaps[1].3, *shop.own_ms_mut("cart")) = (20, 500);
-        }
-    });
+    let found =
+        diagnose_fault(FAULT, |shop| (shop.gaps[1].3, *shop.own_ms_mut("cart")) = (20, 500));
     assert_first_cause(&found, CauseKind::MoreCalls, "stock", "cart");
     assert_eq!(found.causes.len(), 1);
 }
 
 #[test]
 fn a_few_milliseconds_are_no_cause() {
-    let found =
-        diagnose_case(|shop| *shop.own_ms_mut("mail") = if shop.is_in_fault() { 10 } else { 5 });
+    let found = diagnose_fault(FAULT, |shop| *shop.own_ms_mut("mail") = 10);
     assert_eq!(found.causes, []);
 }
 
 #[test]
 fn totals_name_the_suspect_of_a_busy_system_and_details_its_operation() {
-    let mut details = Rollup::default();
-    for minute in FIRST..FAULT.end {
-        let mut shop = ShopTraffic::at(minute);
-        *shop.own_ms_mut("stock") = if shop.is_in_fault() { 60 } else { 20 };
-        shop.count(&mut details);
-    }
+    let mut details =
+        count_shop(|shop| *shop.own_ms_mut("stock") = if shop.is_in_fault() { 60 } else { 20 });
     (0..7).for_each(|_| details.merge(details.clone()));
     let mut totals = details.clone();
     totals.project(&RollupSelection { names: false, ..RollupSelection::ALL });

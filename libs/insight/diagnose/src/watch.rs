@@ -39,7 +39,39 @@ pub fn screen(
     services: &ServiceSet,
     turn: Option<Minute>,
 ) -> Vec<Cause> {
-    find_causes(&DiagnosisTable::new(input, query), input, services, turn)
+    let table = &DiagnosisTable::new(input, query);
+    let name = |service: usize| &table.identity(service).name;
+    let examined = match services {
+        ServiceSet::Named(_) => {
+            let called = table.sites.keys().filter(|site| services.contains(name(site.service)));
+            let callers = called.map(|site| Arc::clone(name(site.observer())));
+            services.clone().union(ServiceSet::Named(callers.collect()))
+        }
+        _ => ServiceSet::All,
+    };
+    let turn = turn.filter(|_| table.sites.len() > SMALL_SYSTEM_SITES);
+    let is_examined = |site: FaultSite| {
+        let is_due = |turn| service_hash(name(site.service)) % TURNS == turn % TURNS;
+        table.is_observed_by(site, &examined)
+            && (turn.is_none_or(is_due) || has_changed(table, site))
+    };
+    // Trouble in staging must not crowd out production.
+    let mut environments = BTreeMap::<_, Vec<_>>::new();
+    for candidate in detect(table, input, is_examined) {
+        let site = candidate.site;
+        if services.contains(name(site.service)) || services.contains(name(site.observer())) {
+            environments
+                .entry(&table.identity(site.service).environment)
+                .or_default()
+                .push(candidate);
+        }
+    }
+    let mut causes = Vec::new();
+    for candidates in environments.into_values() {
+        let ranked = rank_all(table, attribute(table, candidates));
+        causes.extend(ranked.iter().map(|cause| describe(table, input, cause, &ranked)));
+    }
+    causes
 }
 
 /// The queues of some services that [`screen`] only judges if its input has a sample of their lags.
@@ -112,44 +144,4 @@ fn has_changed(table: &DiagnosisTable<'_>, site: FaultSite) -> bool {
                 now.failed_samples >= TRACES_MIN
                     && now.failures().rate() >= COUNT_GROWTH_MIN * before.failures().rate()
             }))
-}
-
-fn find_causes(
-    table: &DiagnosisTable<'_>,
-    input: &DiagnosisInput,
-    services: &ServiceSet,
-    turn: Option<Minute>,
-) -> Vec<Cause> {
-    let name = |service: usize| &table.identity(service).name;
-    let examined = match services {
-        ServiceSet::Named(_) => {
-            let called = table.sites.keys().filter(|site| services.contains(name(site.service)));
-            let callers = called.map(|site| Arc::clone(name(site.observer())));
-            services.clone().union(ServiceSet::Named(callers.collect()))
-        }
-        _ => ServiceSet::All,
-    };
-    let turn = turn.filter(|_| table.sites.len() > SMALL_SYSTEM_SITES);
-    let is_examined = |site: FaultSite| {
-        let is_due = |turn| service_hash(name(site.service)) % TURNS == turn % TURNS;
-        table.is_observed_by(site, &examined)
-            && (turn.is_none_or(is_due) || has_changed(table, site))
-    };
-    // Trouble in staging must not crowd out production.
-    let mut environments = BTreeMap::<_, Vec<_>>::new();
-    for candidate in detect(table, input, is_examined) {
-        let site = candidate.site;
-        if services.contains(name(site.service)) || services.contains(name(site.observer())) {
-            environments
-                .entry(&table.identity(site.service).environment)
-                .or_default()
-                .push(candidate);
-        }
-    }
-    let mut causes = Vec::new();
-    for candidates in environments.into_values() {
-        let ranked = rank_all(table, attribute(table, candidates));
-        causes.extend(ranked.iter().map(|cause| describe(table, input, cause, &ranked)));
-    }
-    causes
 }

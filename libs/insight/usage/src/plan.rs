@@ -55,7 +55,7 @@ pub struct SampleRequest {
     pub is_typical: bool,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct SamplePlan {
     /// The conditions that all samples have.
     scope: Vec<String>,
@@ -71,16 +71,7 @@ impl SamplePlan {
     pub fn new(scope: &ServiceScope, service: Option<&str>) -> SamplePlan {
         let scope =
             scope.condition().into_iter().chain(service.and_then(service_condition)).collect();
-        let (services, operations, interrupted) = Default::default();
-        SamplePlan {
-            scope,
-            samples: 0,
-            services,
-            operations,
-            operation_samples: 0,
-            interrupted,
-            is_quick: false,
-        }
+        SamplePlan { scope, ..SamplePlan::default() }
     }
 
     /// A plan whose cost grows neither with the services nor with the range.

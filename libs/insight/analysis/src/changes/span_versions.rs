@@ -15,7 +15,7 @@ use clew_diagnose::changes::{
 use clew_model::ErrorKind;
 use clew_model::otlp::round_count;
 use clew_model::semconv::{VERSION_ATTRIBUTES, VersionAttribute};
-use clew_rollup::{MINUTE_NANOS, Minute, ServiceIdentity, ServiceScope};
+use clew_rollup::{Minute, ServiceIdentity, ServiceScope};
 use clew_runtime::ServiceError;
 use clew_traceql::Static;
 use clew_traceql::ast::QueryBody;
@@ -25,7 +25,9 @@ use clew_traceql::conditions::{
 };
 use clew_traceql::series::StepSeries;
 
+use crate::minutes::to_nanos;
 use crate::reader::TenantReader;
+use crate::span_counts::label;
 
 /// With more services, a query counts all of them instead of naming each.
 const NAMED_SERVICES_MAX: usize = 50;
@@ -232,15 +234,8 @@ impl<'a> SpanVersionReader<'a> {
         };
         for (name, RequestCounts { successes, errors }) in counts {
             let sample = is_sample.then(|| stored.get(&name).copied().unwrap_or_default());
-            stats.insert(
-                name,
-                RequestStats {
-                    requests: successes + errors,
-                    errors,
-                    sample,
-                    ..RequestStats::default()
-                },
-            );
+            let requests = successes + errors;
+            stats.insert(name, RequestStats { requests, errors, sample, ..Default::default() });
         }
         let query = format!("{{ {filter} }} | quantile_over_time(duration, 0.5, 0.99) by (name)");
         for (name, seconds, series) in
@@ -335,9 +330,8 @@ impl<'a> SpanVersionReader<'a> {
         let invalid = |message: String| ServiceError::new(ErrorKind::Invalid, "request", message);
         let parsed = clew_traceql::parse(query);
         let parsed = parsed.map_err(|error| invalid(error.to_string()))?;
-        let nanos = |minutes: u32| u64::from(minutes) * MINUTE_NANOS;
         let steps = (minutes.end - minutes.start).div_ceil(step.max(1));
-        let grid = StepGrid::new(nanos(minutes.start), nanos(step), steps);
+        let grid = StepGrid::new(to_nanos(minutes.start), to_nanos(step), steps);
         let (QueryBody::Metrics(expr), Some(grid)) = (parsed.body, grid) else {
             return Err(invalid("there is no time to count spans in".to_owned()));
         };
@@ -417,10 +411,6 @@ fn by_name(output: &MetricsOutput) -> impl Iterator<Item = (Arc<str>, f64, &Step
         let value = *series.values.first().filter(|value| !value.is_nan())?;
         Some((label_text(series, "name").unwrap_or_default(), value, series))
     })
-}
-
-fn label<'a>(series: &'a StepSeries, name: &str) -> Option<&'a Static> {
-    series.labels.iter().find(|(label, _)| **label == *name).map(|(_, value)| &value.0)
 }
 
 fn label_text(series: &StepSeries, name: &str) -> Option<Arc<str>> {

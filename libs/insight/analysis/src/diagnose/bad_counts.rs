@@ -14,19 +14,19 @@ use clew_diagnose::{
 use clew_model::otlp::round_count;
 use clew_model::time::HOUR_MINUTES;
 use clew_rollup::{
-    Dimensions, MINUTE_NANOS, Minute, RequestClass, RequestKind, Rollup, RollupSeries,
-    ServiceIdentity, ServiceScope, ServiceSet, truncate_text,
+    Dimensions, Minute, RequestClass, RequestKind, Rollup, RollupSeries, ServiceIdentity,
+    ServiceScope, ServiceSet,
 };
 use clew_runtime::ServiceError;
 use clew_slo::Slo;
-use clew_traceql::Static;
 use clew_traceql::conditions::SERVICE_FIELD;
 use futures::FutureExt;
 
 use super::evidence::{EvidenceSampleSize, count};
 use super::rollups::STEPS_MAX;
+use crate::minutes::to_nanos;
 use crate::reader::TenantReader;
-use crate::span_counts::count_in_steps;
+use crate::span_counts::{count_in_steps, string_label};
 
 /// Finds the services in which the share of bad requests has risen, and since when.
 pub(super) async fn diagnose_counts(
@@ -105,19 +105,16 @@ async fn count_spans(
     let end = minutes.end.div_ceil(*step);
     let steps = end.saturating_sub(minutes.start / step).min(steps_max);
     let first = (end - steps) * step;
-    let nanos = |minutes: u32| u64::from(minutes) * MINUTE_NANOS;
     let mut counts = BTreeMap::new();
-    let Some(grid) = StepGrid::new(nanos(first), nanos(*step), steps) else { return Ok(counts) };
+    let Some(grid) = StepGrid::new(to_nanos(first), to_nanos(*step), steps) else {
+        return Ok(counts);
+    };
     let scope = scope.condition().map(|scope| format!(" && {scope}")).unwrap_or_default();
     let query = format!("{{ ({condition}){scope} }}");
     let counted = count_in_steps(reader, &query, Some(SERVICE_FIELD), grid).await?;
     missing.merge(counted.missing);
     for series in &counted.value {
-        let name = series.labels.iter().find_map(|(field, value)| match &value.0 {
-            Static::String(name) if **field == *SERVICE_FIELD => Some(truncate_text(name)),
-            _ => None,
-        });
-        let name = Arc::<str>::from(name.unwrap_or_default());
+        let name = Arc::<str>::from(string_label(series, SERVICE_FIELD).unwrap_or_default());
         let firsts = (first..).step_by(*step as usize);
         for (minute, count) in firsts.zip(&series.values).filter(|(_, count)| **count >= 1.0) {
             *counts.entry((Arc::clone(&name), minute)).or_default() += round_count(*count);

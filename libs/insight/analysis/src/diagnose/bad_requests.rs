@@ -5,7 +5,6 @@ use std::cmp::Reverse;
 use std::ops::Range;
 
 use clew_api::diagnose::CauseReport;
-use clew_coordinator::request::SearchRequest;
 use clew_coordinator::{MissingSources, PartialResult};
 use clew_diagnose::{Diagnosis, DiagnosisQuery, Symptom, candidate_query};
 use clew_model::{TimeRange, TraceId, UnixNanos};
@@ -19,6 +18,7 @@ use super::bad_counts::diagnose_counts;
 use super::{DiagnoseRequest, run_diagnosis};
 use crate::minutes::time_range;
 use crate::reader::TenantReader;
+use crate::requests::trace_search;
 
 /// Maximum number of traces in a sample.
 const TRACES_MAX: u32 = 200;
@@ -223,14 +223,7 @@ async fn search(
     range: TimeRange,
     missing: &mut MissingSources,
 ) -> Result<Vec<TraceSearchMetadata>, ServiceError> {
-    let request = SearchRequest {
-        query: query.into(),
-        range: Some(range),
-        limit: TRACES_MAX,
-        spans_per_spanset: 1,
-        ..SearchRequest::default()
-    };
-    let found = reader.search(&request).boxed().await?;
+    let found = reader.search(&trace_search(&query, range, TRACES_MAX)).boxed().await?;
     missing.merge(found.missing);
     Ok(found.value.response.traces)
 }

@@ -24,6 +24,7 @@ use super::OUT_OF_TIME;
 use super::queues::QueueSample;
 use crate::minutes::time_range;
 use crate::reader::TenantReader;
+use crate::requests::trace_search;
 
 /// How many traces the evidence of a cause is drawn from at most.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -190,15 +191,8 @@ impl PeriodSampler<'_> {
             return Ok(Vec::new());
         };
         let search = |range| async move {
-            let request = SearchRequest {
-                query: query.into(),
-                range: Some(range),
-                limit: limit / count,
-                spans_per_spanset: 1,
-                exemplars_only: true,
-                ..SearchRequest::default()
-            };
-            reader.search(&request).await
+            let request = trace_search(query, range, limit / count);
+            reader.search(&SearchRequest { exemplars_only: true, ..request }).await
         };
         let searches = Vec::from_iter(slices(self.range, count, reader.now()).map(search));
         let mut ids = Vec::new();

@@ -19,6 +19,7 @@ use clew_runtime::ServiceError;
 use super::rollups::{BASELINE_MINUTES, BASELINE_REQUESTS_MIN, FAMILIES};
 use crate::minutes::time_range;
 use crate::reader::TenantReader;
+use crate::requests::trace_search;
 
 /// Maximum number of parts that the time range is divided into.
 const PARTS_MAX: u32 = 12;
@@ -155,18 +156,10 @@ impl<'a> TraceSampler<'a> {
     ) -> Result<Vec<TraceSearchMetadata>, ServiceError> {
         let elsewhere =
             self.large.iter().filter(|(_, starts)| !range.overlaps(starts.start, starts.end));
-        let request = SearchRequest {
-            skipped_split_traces: elsewhere
-                .map(|(id, _)| id)
-                .chain(&self.searched)
-                .copied()
-                .collect(),
-            query: self.query.into(),
-            range: Some(range),
-            limit,
-            spans_per_spanset: 1,
-            ..SearchRequest::default()
-        };
+        let skipped_split_traces =
+            elsewhere.map(|(id, _)| id).chain(&self.searched).copied().collect();
+        let request =
+            SearchRequest { skipped_split_traces, ..trace_search(self.query, range, limit) };
         let found = self.reader.search(&request).await?;
         missing.merge(found.missing);
         self.large

@@ -3,12 +3,12 @@
 use std::ops::Range;
 
 use clew_rollup::{
-    FamilySet, Minute, RequestKind, RollupSelection, RollupSeries, SeriesFamily, ServiceSet,
-    to_minute,
+    Minute, RequestKind, RollupSelection, RollupSeries, SeriesFamily, ServiceSet, to_minute,
 };
 use clew_runtime::ServiceError;
 
 use super::ErrorScan;
+use crate::requests::select_counts;
 
 /// Longer periods are read in steps of several minutes.
 const STEPS_MAX: u32 = 180;
@@ -55,15 +55,8 @@ impl ErrorScan<'_> {
         step: u32,
         services: ServiceSet,
     ) -> Result<PeriodActivity, ServiceError> {
-        let selection = RollupSelection {
-            minutes: minutes.clone(),
-            step,
-            families: FamilySet::from_slice(&[SeriesFamily::OwnTimes]),
-            histograms: FamilySet::NONE,
-            names: false,
-            services,
-            ..RollupSelection::ALL
-        };
+        let counts = select_counts(SeriesFamily::OwnTimes);
+        let selection = RollupSelection { minutes: minutes.clone(), step, services, ..counts };
         let read = self.reader.rollups(&selection).await?;
         self.missing.merge(read.missing);
         let (now, mut activity) = (to_minute(self.reader.now().0), PeriodActivity::default());

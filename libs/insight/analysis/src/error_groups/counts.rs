@@ -5,13 +5,14 @@ use std::sync::Arc;
 
 use clew_diagnose::errors::{ErrorGroup, ErrorGrouper, ErrorPeriod, ErrorSite, FailureCount};
 use clew_rollup::{
-    FailureSeries, FamilySet, Minute, OVERFLOW_NAME, Rollup, RollupSelection, SeriesFamily,
-    ServiceIdentity, ServiceSet, truncate_text,
+    FailureSeries, Minute, OVERFLOW_NAME, Rollup, RollupSelection, SeriesFamily, ServiceIdentity,
+    ServiceSet, truncate_text,
 };
 use clew_runtime::ServiceError;
 
 use super::filters::SamplingStratum;
 use super::{ErrorScan, ErrorsRequest, time_range};
+use crate::requests::select_counts;
 
 /// How far the counts of a rollup are from numbers of spans.
 #[derive(Debug, Default)]
@@ -82,17 +83,9 @@ impl ErrorScan<'_> {
         while let Some((selection, read)) = self.reader.next_rollups(&mut pending).await? {
             self.missing.merge(read.missing);
             let (request, rollups) = (self.request.clone(), read.value);
+            let start = selection.minutes.start;
             let add = move || {
-                (
-                    add_rollup(
-                        &mut grouper,
-                        period,
-                        &rollups.rollup,
-                        selection.minutes.start,
-                        &request,
-                    ),
-                    grouper,
-                )
+                (add_rollup(&mut grouper, period, &rollups.rollup, start, &request), grouper)
             };
             let precision;
             (precision, grouper) = self.reader.compute(add).await?;
@@ -145,15 +138,7 @@ impl ErrorScan<'_> {
 
 /// The sums of failures over some minutes.
 fn select_failures(minutes: Range<Minute>, services: ServiceSet) -> RollupSelection {
-    RollupSelection {
-        minutes,
-        step: RollupSelection::WHOLE_RANGE,
-        families: FamilySet::from_slice(&[SeriesFamily::Failures]),
-        histograms: FamilySet::NONE,
-        names: false,
-        services,
-        ..RollupSelection::ALL
-    }
+    RollupSelection { minutes, services, ..select_counts(SeriesFamily::Failures) }
 }
 
 fn add_rollup(

@@ -4,14 +4,13 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use clew_diagnose::errors::MessageVariation;
+use clew_diagnose::pattern_condition;
 use clew_model::semconv::{
     ErrorDescription, ErrorField, ErrorRole, ErrorSource, StoredErrorType, message_headline,
     spellings_of_type,
 };
 use clew_rollup::{OVERFLOW_NAME, ServiceScope, id_pattern};
-use clew_traceql::conditions::{
-    SERVICE_FIELD, all_of, any_of, equals, escape_regex, service_equals,
-};
+use clew_traceql::conditions::{SERVICE_FIELD, all_of, any_of, escape_regex, service_equals};
 use clew_traceql::{Query, Static};
 
 use super::ReportedGroup;
@@ -37,14 +36,6 @@ impl SamplingStratum {
 /// A regular expression for a text in which `*` stands for anything.
 fn to_regex(pattern: &str) -> String {
     id_pattern(pattern).unwrap_or_else(|| escape_regex(pattern))
-}
-
-/// A condition for a text in which `*` stands for anything.
-fn pattern_condition(field: &str, pattern: &str) -> String {
-    match id_pattern(pattern) {
-        Some(regex) => format!("{field} =~ {}", Static::string(&regex)),
-        None => equals(field, pattern),
-    }
 }
 
 /// The conditions that find a type of error in the form in which a span had it.

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use clew_coordinator::request::SearchRequest;
 use clew_diagnose::errors::{ErrorGrouper, ErrorPeriod, ErrorTimeline, ErrorTrend};
 use clew_engine::locate_failures;
 use clew_model::semconv::CountingRules;
@@ -15,6 +14,7 @@ use clew_runtime::ServiceError;
 use super::activity::PeriodActivity;
 use super::filters::{wide_group_filter, within_traces};
 use super::{ErrorScan, ReportedGroup, time_range};
+use crate::requests::trace_search;
 
 const HISTORY_MINUTES: u32 = 7 * 24 * HOUR_MINUTES;
 
@@ -167,15 +167,7 @@ impl ErrorScan<'_> {
         if minutes.is_empty() {
             return Ok(Vec::new());
         }
-        let range = Some(time_range(minutes));
-        let search = SearchRequest {
-            query: query.into(),
-            range,
-            limit,
-            spans_per_spanset: 1,
-            ..SearchRequest::default()
-        };
-        let found = self.reader.search(&search).await?;
+        let found = self.reader.search(&trace_search(&query, time_range(minutes), limit)).await?;
         self.missing.merge(found.missing);
         let traces = found.value.response.traces.iter();
         Ok(traces.filter_map(|trace| TraceId::parse_padded(&trace.trace_id).ok()).collect())

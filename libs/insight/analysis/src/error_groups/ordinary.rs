@@ -7,10 +7,11 @@ use std::sync::Arc;
 use clew_diagnose::errors::ErrorTrend;
 use clew_diagnose::thresholds::USUAL_REJECTED_SHARE_MAX;
 use clew_model::semconv::is_rejection_type;
-use clew_rollup::{FamilySet, RollupSelection, RollupSeries, SeriesFamily, ServiceSet};
+use clew_rollup::{RollupSelection, RollupSeries, SeriesFamily, ServiceSet};
 use clew_runtime::ServiceError;
 
 use super::{ErrorScan, ErrorsReport, ReportedGroup};
+use crate::requests::select_counts;
 
 fn may_be_ordinary(reported: &ReportedGroup) -> bool {
     let error_type = reported.error().and_then(|error| error.error_type.as_deref());
@@ -39,20 +40,16 @@ impl ErrorScan<'_> {
         }
         let selection = RollupSelection {
             minutes: self.request.window.clone(),
-            step: RollupSelection::WHOLE_RANGE,
-            families: FamilySet::from_slice(&[SeriesFamily::Gaps]),
-            histograms: FamilySet::NONE,
-            names: false,
             weights: true,
             services: ServiceSet::Named(Vec::from_iter(clients)),
-            ..RollupSelection::ALL
+            ..select_counts(SeriesFamily::Gaps)
         };
         let sums = self.reader.rollups(&selection).await?.value;
         let mut edges = BTreeMap::<_, (f64, f64)>::new();
         for (series, stats) in sums.rollup.minutes().flat_map(|(_, cells)| cells) {
             if let RollupSeries::Gap { client, server, .. } = series {
                 let (rejected, calls) = edges.entry((client, server)).or_default();
-                let weight = series.weight().unwrap_or(1.0);
+                let weight = series.multiplier();
                 *rejected += weight * stats.rejected as f64;
                 *calls += weight * stats.count as f64;
             }

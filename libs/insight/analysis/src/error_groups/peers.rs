@@ -4,10 +4,11 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use clew_coordinator::PEER_LOOKBACK;
-use clew_rollup::{FamilySet, RollupSelection, SeriesFamily, ServiceScope, ServiceSet};
+use clew_rollup::{RollupSelection, SeriesFamily, ServiceScope, ServiceSet};
 use clew_runtime::ServiceError;
 
 use super::{ErrorScan, ReportedGroup};
+use crate::requests::select_counts;
 
 impl ErrorScan<'_> {
     /// Finds the services that usually answer the failed calls. What cannot be read only leaves an
@@ -24,11 +25,9 @@ impl ErrorScan<'_> {
         let window = &self.request.window;
         let selection = RollupSelection {
             minutes: window.start.saturating_sub(PEER_LOOKBACK)..window.end,
-            step: RollupSelection::WHOLE_RANGE,
-            families: FamilySet::from_slice(&[SeriesFamily::Peers]),
-            histograms: FamilySet::NONE,
+            names: true,
             services: ServiceSet::Named(clients.into_iter().collect()),
-            ..RollupSelection::ALL
+            ..select_counts(SeriesFamily::Peers)
         };
         let read = self.reader.rollups(&selection.in_scope(&ServiceScope::ALL)).await?;
         for ReportedGroup { group, server, .. } in groups {

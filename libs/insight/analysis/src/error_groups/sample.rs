@@ -16,14 +16,14 @@ use clew_diagnose::errors::{ErrorGrouper, ErrorPeriod, FailureCount};
 use clew_engine::{LocatedFailure, locate_failures};
 use clew_model::otlp::view::status;
 use clew_model::{TimeInterval, Trace};
-use clew_rollup::{
-    FamilySet, MINUTE_NANOS, Minute, RollupOptions, RollupSelection, RollupSeries, SeriesFamily,
-};
+use clew_rollup::{Minute, RollupOptions, RollupSelection, RollupSeries, SeriesFamily};
 use clew_runtime::ServiceError;
 use clew_traceql::{CompareOp, FieldExpr, FieldRef, Intrinsic, SpanStatus, Static};
 
 use super::filters::{SamplingStratum, stratum_filter, within_traces};
 use super::{ErrorScan, time_range};
+use crate::minutes::to_nanos;
+use crate::requests::select_counts;
 
 /// Maximum number of traces that are read for one tenant, period and stratum.
 const TRACES_MAX: usize = 20_000;
@@ -54,11 +54,8 @@ impl ErrorScan<'_> {
         &mut self,
         minutes: &Range<Minute>,
     ) -> Result<bool, ServiceError> {
-        let nanos = |minutes: u32| u64::from(minutes).saturating_mul(MINUTE_NANOS);
-        let Some(grid) = StepGrid::new(nanos(minutes.start), nanos(minutes.end - minutes.start), 1)
-        else {
-            return Ok(false);
-        };
+        let (start, length) = (to_nanos(minutes.start), to_nanos(minutes.end - minutes.start));
+        let Some(grid) = StepGrid::new(start, length, 1) else { return Ok(false) };
         let counted: u64 = self.failed_spans_by_service(minutes).await?.values().sum();
         let status = FieldRef::intrinsic(Intrinsic::Status);
         let failed = FieldExpr::compare(status, CompareOp::Eq, Static::Status(SpanStatus::Error));
@@ -70,14 +67,8 @@ impl ErrorScan<'_> {
         &mut self,
         minutes: &Range<Minute>,
     ) -> Result<BTreeMap<String, u64>, ServiceError> {
-        let selection = RollupSelection {
-            minutes: minutes.clone(),
-            step: RollupSelection::WHOLE_RANGE,
-            families: FamilySet::from_slice(&[SeriesFamily::Operations]),
-            histograms: FamilySet::NONE,
-            names: false,
-            ..RollupSelection::ALL
-        };
+        let selection =
+            RollupSelection { minutes: minutes.clone(), ..select_counts(SeriesFamily::Operations) };
         let read = self.reader.rollups(&selection).await?;
         self.missing.merge(read.missing);
         let mut failed = BTreeMap::new();
@@ -156,16 +147,9 @@ impl ErrorScan<'_> {
                 {
                     self.is_weighted |= weight > 1.0;
                     let weight = weight * cursor.one_in() as f64;
-                    grouper.add(
-                        period,
-                        FailureCount {
-                            series,
-                            minute: *minute,
-                            spans: 1,
-                            weight,
-                            exemplars: &[*exemplar],
-                        },
-                    );
+                    let (minute, exemplars) = (*minute, &[*exemplar]);
+                    grouper
+                        .add(period, FailureCount { series, minute, spans: 1, weight, exemplars });
                 }
             }
         }

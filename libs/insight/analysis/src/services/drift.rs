@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use clew_api::services::{LatencyShift, TrafficUnit};
 use clew_coordinator::MissingSources;
+use clew_diagnose::changes::is_entry_kind;
 use clew_diagnose::thresholds::{DAY_SLACK_MINUTES, EARLIER_DAYS};
 use clew_diagnose::{choose_earlier_days, is_significant_rise};
 use clew_model::time::{DAY_MINUTES, HOUR_MINUTES};
@@ -23,7 +24,7 @@ use futures::FutureExt;
 use futures::future::{BoxFuture, join_all};
 
 use super::thresholds::{COMPARED_QUANTILE, RATE_GROWTH_MIN, has_many_failures};
-use super::totals::{TrafficTotals, is_request, named, select, weight_of};
+use super::totals::{TrafficTotals, named, select, weight_of};
 use super::traffic::{PeriodTraffic, RangePart, RangeTraffic, RequestCounts};
 use crate::TenantReader;
 
@@ -215,7 +216,7 @@ fn choose_suspects(
             let before = Some(traffic.counts())
                 .filter(|before| earlier_unit == unit && before.spans >= SPANS_MIN)?;
             let (before_ms, now_ms) = (before.figures().mean_ms?, now.figures().mean_ms?);
-            let share = fails_more(&before, &now, present.services.len()).then(|| error_rate(&now));
+            let share = fails_more(&before, &now, present.services.len()).then(|| now.error_rate());
             let slowdown =
                 has_grown(before_ms, now_ms, SUSPECT_SLOWDOWN).then(|| 1.0 - before_ms / now_ms);
             Some(share.into_iter().chain(slowdown).fold(0.0, f64::max))
@@ -245,7 +246,8 @@ impl EarlierDay {
                 if let RollupSeries::Operation { service, kind, .. } = series
                     && let Some(weight) = weight_of(series, &mut unreported)
                 {
-                    let steps = day.steps.entry((service.clone(), is_request(*kind))).or_default();
+                    let steps =
+                        day.steps.entry((service.clone(), is_entry_kind(*kind))).or_default();
                     steps.entry(minute).or_default().add(stats, weight);
                 }
             }
@@ -277,10 +279,10 @@ impl EarlierDay {
             .unwrap_or(&now);
 
         let has_more_failures = fails_more(&before.counts, &now.counts, service_count)
-            && error_rate(&latest.counts) * RATE_GROWTH_MIN >= error_rate(&now.counts)
+            && latest.counts.error_rate() * RATE_GROWTH_MIN >= now.counts.error_rate()
             && !precedents.iter().any(|of| {
                 of.counts.failed_spans >= PRECEDENT_FAILURES_MIN
-                    && error_rate(&of.counts) * RATE_GROWTH_MIN > error_rate(&now.counts)
+                    && of.counts.error_rate() * RATE_GROWTH_MIN > now.counts.error_rate()
             });
         let p90 = |traffic: &PeriodTraffic| traffic.quantile_ms(COMPARED_QUANTILE);
         let (before_ms, after_ms) = (p90(&before)?, p90(&now)?);
@@ -304,15 +306,10 @@ fn has_grown(before_ms: f64, now_ms: f64, (factor, added_ms): (f64, f64)) -> boo
     now_ms >= before_ms * factor && now_ms >= before_ms + added_ms
 }
 
-fn error_rate(counts: &RequestCounts) -> f64 {
-    counts.failures / counts.requests.max(1.0)
-}
-
 fn fails_more(before: &RequestCounts, now: &RequestCounts, service_count: usize) -> bool {
-    let failed_spans = |of: &RequestCounts| (error_rate(of) * of.spans, of.spans);
     has_many_failures(now)
-        && error_rate(now) >= RATE_GROWTH_MIN * error_rate(before)
-        && is_significant_rise(failed_spans(before), failed_spans(now), service_count)
+        && now.error_rate() >= RATE_GROWTH_MIN * before.error_rate()
+        && is_significant_rise(before.failed_sample(), now.failed_sample(), service_count)
 }
 
 #[cfg(test)]

@@ -16,7 +16,7 @@ use clew_runtime::ServiceError;
 
 use super::directory::read_counts;
 use super::drift::ServiceDrifts;
-use super::thresholds::{COMPARED_QUANTILE, RATE_GROWTH_MIN, has_many_failures, proven_error_rate};
+use super::thresholds::{COMPARED_QUANTILE, has_many_failures, has_rate_risen, proven_error_rate};
 use super::totals::TrafficTotals;
 use super::traffic::{RangePart, RangeTraffic, RequestCounts};
 use crate::TenantReader;
@@ -82,7 +82,7 @@ impl HealthCriteria {
     }
 
     fn new<'a>(services: impl Iterator<Item = &'a RequestCounts>, minutes: usize) -> Self {
-        let mut rates = Vec::from_iter(services.map(|of| of.failures / of.requests.max(1.0)));
+        let mut rates = Vec::from_iter(services.map(RequestCounts::error_rate));
         if rates.len() < LARGE_SYSTEM_SERVICES {
             return HealthCriteria::default();
         }
@@ -132,10 +132,7 @@ impl HealthCriteria {
         earlier: Option<&RequestCounts>,
     ) -> bool {
         let has_risen = |before: &RequestCounts, now: &RequestCounts| {
-            let [before, now] =
-                [before, now].map(|of| (of.failures / of.requests.max(1.0) * of.spans, of.spans));
-            now.0 * before.1 >= RATE_GROWTH_MIN * before.0 * now.1
-                && is_significant_rise(before, now, self.services)
+            has_rate_risen(before.failed_sample(), now.failed_sample(), self.services)
         };
         let within = traffic.is_some_and(|of| {
             has_risen(

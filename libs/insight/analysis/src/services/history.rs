@@ -7,6 +7,7 @@ use std::sync::Arc;
 use clew_api::PartialNotice;
 use clew_api::services::{ConsumerLag, NodeHistory, NodeKind, ServiceHistoryResponse};
 use clew_coordinator::{MissingSources, PartialResult};
+use clew_diagnose::changes::is_entry_kind;
 use clew_model::time::DAY_MINUTES;
 use clew_rollup::SeriesFamily::{Calls, Operations, Requests};
 use clew_rollup::{
@@ -17,7 +18,7 @@ use clew_runtime::{ServiceError, memory_budget};
 
 use super::directory::{node_id, read_counts};
 use super::queues::millis;
-use super::totals::{is_request, select, weight_of};
+use super::totals::{select, weight_of};
 use super::traffic::{PeriodTraffic, RequestCounts};
 use crate::TenantReader;
 use crate::expiry::StoredRange;
@@ -169,7 +170,7 @@ impl HistoryBuilder {
         let at =
             (minute / self.step).saturating_sub(self.request.minutes.start / self.step) as usize;
         let (node, is_counted_first) = match series {
-            RollupSeries::Operation { service, kind, .. } => (service, is_request(*kind)),
+            RollupSeries::Operation { service, kind, .. } => (service, is_entry_kind(*kind)),
             RollupSeries::Call { client, server, connection, side, .. } => {
                 let (peer, service) = if is_incoming { (server, client) } else { (client, server) };
                 let counts = RequestCounts::new(stats, weight);

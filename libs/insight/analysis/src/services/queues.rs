@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use clew_api::services::NodeKind;
-use clew_coordinator::request::metrics::MetricsParams;
 use clew_coordinator::{MissingSources, PartialResult, QueryConfig};
 use clew_rollup::{Minute, RollupSeries, ServiceIdentity, ServiceScope, ServiceSet, truncate_text};
 use clew_runtime::ServiceError;
@@ -15,9 +14,12 @@ use futures::future::try_join_all;
 
 use super::directory::{EdgeEnds, node_id};
 use super::filters::{CONSUMER_SPANS, PeerFilters, QueueNameSource, in_any_service, sending_spans};
-use super::totals::{ConsumedMessages, TrafficTotals, start_of};
+use super::totals::{ConsumedMessages, TrafficTotals};
 use super::traffic::{PeriodTraffic, RangePart, RequestCounts};
 use crate::TenantReader;
+use crate::minutes::to_nanos;
+use crate::requests::instant_query;
+use crate::span_counts::label;
 
 /// More queues between two services are taken to be temporary ones.
 const QUEUES_PER_PAIR_MAX: usize = 10;
@@ -178,26 +180,16 @@ impl MessageCounter<'_> {
             self.query(condition, "count_over_time()", source, &mut missing).await?
         {
             let failures = if group.has_failed { requests } else { 0.0 };
-            value.push((
-                group,
-                RequestCounts {
-                    requests,
-                    failures,
-                    rejected: 0.0,
-                    nanos: 0.0,
-                    spans: requests,
-                    failed_spans: failures,
-                },
-            ));
+            let (spans, failed_spans) = (requests, failures);
+            let counts =
+                RequestCounts { requests, failures, spans, failed_spans, ..Default::default() };
+            value.push((group, counts));
         }
         if !value.is_empty() {
             for (group, seconds) in
                 self.query(condition, "sum_over_time(duration)", source, &mut missing).await?
             {
-                value.push((
-                    group,
-                    RequestCounts { nanos: seconds * 1e9, ..RequestCounts::default() },
-                ));
+                value.push((group, RequestCounts { nanos: seconds * 1e9, ..Default::default() }));
             }
         }
         Ok(PartialResult { value, missing })
@@ -215,24 +207,16 @@ impl MessageCounter<'_> {
             by.push(field);
         }
         let kinds = any_of([CONSUMER_SPANS.to_owned(), sending_spans()]);
-        let parameters = MetricsParams {
-            query: format!("{{ {condition} && {kinds} }} | {function} by ({})", by.join(", "))
-                .into(),
-            start: Some(start_of(self.minutes.start).0),
-            end: Some(start_of(self.minutes.end).0.saturating_sub(1)),
-            instant: true,
-            ..MetricsParams::default()
-        };
+        let query = format!("{{ {condition} && {kinds} }} | {function} by ({})", by.join(", "));
+        let [start, end] = [self.minutes.start, self.minutes.end].map(to_nanos);
+        let parameters = instant_query(&query, start, end.saturating_sub(1));
         let request = parameters.check(self.limits, self.reader.now())?;
         let found = self.reader.metrics(&request).await?;
         missing.merge(found.missing);
         let groups = found.value.series.iter().filter_map(|series| {
-            let label = |field: &str| {
-                let label = series.labels.iter().find(|(name, _)| **name == *field);
-                label.map_or_else(String::new, |(_, value)| match &value.0 {
-                    Static::String(text) => truncate_text(text).to_owned(),
-                    other => other.to_string(),
-                })
+            let label = |field: &str| match label(series, field) {
+                Some(Static::String(text)) => truncate_text(text).to_owned(),
+                other => other.map(Static::to_string).unwrap_or_default(),
             };
             let group = MessageGroup {
                 service: label(SERVICE_FIELD),

@@ -11,7 +11,7 @@ use clew_model::time::HOUR_MINUTES;
 use clew_model::{ErrorKind, TraceId};
 use clew_proto::tempopb::TraceSearchMetadata;
 use clew_rollup::{
-    FamilySet, Minute, RollupSelection, SeriesFamily, ServiceScope, TailSamplingPolicy, to_minute,
+    Minute, RollupSelection, SeriesFamily, ServiceScope, TailSamplingPolicy, to_minute,
     truncate_text,
 };
 use clew_runtime::ServiceError;
@@ -21,6 +21,7 @@ use futures::future::BoxFuture;
 
 use crate::TenantReader;
 use crate::minutes::time_range;
+use crate::requests::{select_counts, trace_search};
 
 /// So many traces show a rate to within a few percent.
 const TRACES: u32 = 200;
@@ -175,7 +176,7 @@ async fn is_sampled_by_id(
     let recent = DetectedSampler::searched_minutes(minutes);
     let request = SearchRequest {
         exemplars_only: true,
-        ..traces_request(format!("{{ {SUCCESSFUL} }}"), recent)
+        ..traces_request(&format!("{{ {SUCCESSFUL} }}"), recent)
     };
     // With a time limit, the traces of the heads come back even if blocks do not answer.
     let found = finish_by(reader, deadline, Box::pin(reader.search_until(&request, deadline)));
@@ -201,11 +202,8 @@ async fn finish_by<T>(
 async fn has_small_weights(reader: TenantReader<'_>, minute: Minute) -> Result<bool, ServiceError> {
     let selection = RollupSelection {
         minutes: minute..minute.saturating_add(1),
-        families: FamilySet::from_slice(&[SeriesFamily::Operations]),
-        histograms: FamilySet::NONE,
-        names: false,
-        dimensions: Some(Vec::new()),
-        ..RollupSelection::ALL
+        step: 1,
+        ..select_counts(SeriesFamily::Operations)
     };
     let read = reader.rollups(&selection.in_scope(&ServiceScope::ALL)).await?.value;
     Ok(read.rollup.series().iter().any(|of| of.multiplier() > 1.0 && of.multiplier() < 1.5))
@@ -292,18 +290,12 @@ async fn search(
     query: String,
     end: Minute,
 ) -> Result<Vec<TraceSearchMetadata>, ServiceError> {
-    let request = traces_request(query, end.saturating_sub(LOOKBACK)..end);
+    let request = traces_request(&query, end.saturating_sub(LOOKBACK)..end);
     fair_sample(Box::pin(reader.search(&request)).await?)
 }
 
-fn traces_request(query: String, minutes: Range<Minute>) -> SearchRequest {
-    SearchRequest {
-        query: query.into(),
-        range: Some(time_range(minutes.start, minutes.end.max(minutes.start + 1))),
-        limit: TRACES,
-        spans_per_spanset: 1,
-        ..SearchRequest::default()
-    }
+fn traces_request(query: &str, Range { start, end }: Range<Minute>) -> SearchRequest {
+    trace_search(query, time_range(start, end.max(start + 1)), TRACES)
 }
 
 /// The traces of a search, unless too many may be missing. Each shard has a fair sample, so the others

@@ -17,9 +17,9 @@ pub(super) fn without_usual_rejections(
     trend: &RejectionTrend,
 ) -> RequestCounts {
     let RejectionTrend([before, now]) = *trend;
-    let has_risen = now.0 * before.1 >= RATE_GROWTH_MIN * before.0 * now.1
-        && is_significant_rise(before, now, 1);
-    match has_risen || calls.rejected > USUAL_REJECTED_SHARE_MAX * calls.requests {
+    match has_rate_risen(before, now, 1)
+        || calls.rejected > USUAL_REJECTED_SHARE_MAX * calls.requests
+    {
         true => *calls,
         false => calls.without_failures(calls.rejected),
     }
@@ -36,4 +36,10 @@ pub(super) fn proven_error_rate(counts: &RequestCounts) -> f64 {
     let failures = rate * counts.spans;
     let spread = Z * (failures * (1.0 - rate) + Z * Z / 4.0).sqrt();
     (failures + Z * Z / 2.0 - spread) / (counts.spans + Z * Z)
+}
+
+/// Whether a rate, as hits and trials, has grown clearly, and by more than chance in so many services.
+pub(super) fn has_rate_risen(before: (f64, f64), now: (f64, f64), services: usize) -> bool {
+    now.0 * before.1 >= RATE_GROWTH_MIN * before.0 * now.1
+        && is_significant_rise(before, now, services)
 }

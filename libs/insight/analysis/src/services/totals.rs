@@ -6,18 +6,20 @@ use std::sync::Arc;
 
 use clew_api::services::TrafficUnit;
 use clew_coordinator::MissingSources;
+use clew_diagnose::changes::is_entry_kind;
 use clew_model::UnixNanos;
 use clew_model::otlp::view::kind;
 use clew_rollup::{
-    CallSide, ConnectionType, FamilySet, MINUTE_NANOS, Minute, OVERFLOW_NAME, PeerDirectory,
-    RequestKind, RollupSelection, RollupSeries, SeriesFamily, SeriesStats, ServiceIdentity,
-    ServiceScope, ServiceSet,
+    CallSide, ConnectionType, FamilySet, Minute, OVERFLOW_NAME, PeerDirectory, RequestKind,
+    RollupSelection, RollupSeries, SeriesFamily, SeriesStats, ServiceIdentity, ServiceScope,
+    ServiceSet,
 };
 use clew_runtime::ServiceError;
 use clew_runtime::memory_budget::{self, MemoryReservation};
 
 use super::traffic::{PeriodTraffic, RangePart, RangeTraffic, RequestCounts};
 use crate::TenantReader;
+use crate::minutes::start_of;
 
 /// Up to this length, the calls of one name are read by minute. That counts the heads once, and not for
 /// each part of the range.
@@ -41,12 +43,8 @@ impl SpanTraffic {
     }
 
     fn of_kind(&mut self, span_kind: u8) -> &mut RangeTraffic {
-        if is_request(span_kind) { &mut self.requests } else { &mut self.other_spans }
+        if is_entry_kind(span_kind) { &mut self.requests } else { &mut self.other_spans }
     }
-}
-
-pub(crate) fn is_request(span_kind: u8) -> bool {
-    matches!(i32::from(span_kind), kind::SERVER | kind::CONSUMER)
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -118,10 +116,6 @@ pub(super) fn select(families: &[SeriesFamily], service: Option<&str>) -> Rollup
         names: false,
         ..RollupSelection::ALL
     }
-}
-
-pub(super) fn start_of(minute: Minute) -> UnixNanos {
-    UnixNanos(u64::from(minute).saturating_mul(MINUTE_NANOS))
 }
 
 /// How many seconds of some minutes have passed. Rates are per this time.
@@ -210,11 +204,8 @@ impl TrafficTotals {
         self.consumed.clear();
         self.waits.clear();
         let servers = ServiceSet::Named(vec![name.into()]);
-        self.read(
-            reader,
-            RollupSelection { servers, histograms, ..select(&[SeriesFamily::Calls], None) },
-        )
-        .await
+        let calls = RollupSelection { servers, histograms, ..select(&[SeriesFamily::Calls], None) };
+        self.read(reader, calls).await
     }
 
     fn add(
@@ -232,7 +223,7 @@ impl TrafficTotals {
                 }
                 let spans = self.services.entry(service.clone()).or_default();
                 // A service that has requests is judged by these alone, so its other spans are skipped.
-                if !is_request(*kind) && spans.judged().0 == TrafficUnit::Requests {
+                if !is_entry_kind(*kind) && spans.judged().0 == TrafficUnit::Requests {
                     return;
                 }
                 spans.of_kind(*kind).part_mut(part).add(stats, weight);

@@ -105,6 +105,15 @@ impl RequestCounts {
         self.requests != self.spans
     }
 
+    pub(super) fn error_rate(&self) -> f64 {
+        self.failures / self.requests.max(1.0)
+    }
+
+    /// The error rate as hits and trials among the spans that were seen, for tests of significance.
+    pub(super) fn failed_sample(&self) -> (f64, f64) {
+        (self.error_rate() * self.spans, self.spans)
+    }
+
     pub(super) fn figures(&self) -> TrafficFigures {
         let mean_ms = (self.requests > 0.0).then(|| self.nanos / self.requests / NANOS_PER_MILLI);
         TrafficFigures { requests: self.requests, failures: self.failures, mean_ms }

@@ -7,6 +7,7 @@ use clew_api::PartialNotice;
 use clew_api::sampling::{CurrentSamplingRules, SamplingForecast};
 use clew_coordinator::PartialResult;
 use clew_engine::{SearchPlan, count_trace, envelope_bytes, search_traces, traces_bytes};
+use clew_model::otlp::round_count;
 use clew_model::time::format_rfc3339;
 use clew_model::{ErrorKind, TenantId, Trace};
 use clew_rollup::{
@@ -128,9 +129,9 @@ pub async fn forecast_sampling(
         current,
         rules: texts,
         keeps_failed_traces: rules.keeps_failed_traces(),
-        spans: round(totals.spans()),
-        stored_bytes: round(stored.range_bytes()),
-        kept_bytes: round(stored.range_bytes() * forecast.stored_share()),
+        spans: round_count(totals.spans()),
+        stored_bytes: round_count(stored.range_bytes()),
+        kept_bytes: round_count(stored.range_bytes() * forecast.stored_share()),
         retention_seconds: retention.and_then(RetentionPolicy::seconds),
         bytes_at_retention: at_retention(&[]),
         kept_bytes_at_retention: at_retention(&stages),
@@ -143,11 +144,6 @@ pub async fn forecast_sampling(
     Ok(PartialResult { value, missing: scan.missing })
 }
 
-#[allow(clippy::cast_possible_truncation, reason = "it saturates")]
-fn round(value: f64) -> u64 {
-    value.round() as u64
-}
-
 impl UsageScan<'_> {
     /// A uniform sample of whole traces.
     async fn read_traces(
@@ -156,7 +152,8 @@ impl UsageScan<'_> {
         spans_per_trace: Option<f64>,
     ) -> Result<Vec<Trace>> {
         let wanted = (SPANS_MAX / spans_per_trace.unwrap_or(1.0)).clamp(TRACES_MIN, TRACES_MAX);
-        let request = totals.uniform_sample(usize::try_from(round(wanted)).unwrap_or(usize::MAX));
+        let request =
+            totals.uniform_sample(usize::try_from(round_count(wanted)).unwrap_or(usize::MAX));
         let mut cursor = self.start_sample(&request)?;
         let (mut traces, mut bytes) = (Vec::new(), 0);
         let mut reservation = memory_budget::new_reservation();

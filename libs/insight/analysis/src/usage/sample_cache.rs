@@ -102,6 +102,8 @@ impl UsageSampleCache {
 
 #[cfg(test)]
 mod tests {
+    use std::ops::Range;
+
     use clew_model::UnixNanos;
     use clew_rollup::{RollupOptions, ServiceScope};
     use clew_runtime::Deps;
@@ -109,24 +111,20 @@ mod tests {
 
     use super::*;
 
+    fn origin(minutes: Range<u32>, service: Option<&str>, last_deletion: u64) -> SampleOrigin {
+        let (scope, service) = (ServiceScope::ALL, service.map(str::to_owned));
+        let (rules, retention) = Default::default();
+        let request =
+            UsageRequest { minutes, scope, service, limit: 1, rules, is_quick: false, retention };
+        SampleOrigin { tenants: Vec::new(), request, last_deletion, time: Duration::ZERO }
+    }
+
     #[test]
     fn an_interrupted_sample_is_continued_once_where_it_ended() {
-        let (minutes, scope, rules, retention) =
-            (0..60, ServiceScope::ALL, None, Default::default());
-        let (totals, mut plan) =
-            (UsageTotals::new(minutes.clone(), 1), SamplePlan::new(&scope, None));
+        let origin = origin(0..60, None, 0);
+        let totals = UsageTotals::new(0..60, 1);
+        let mut plan = SamplePlan::new(&ServiceScope::ALL, None);
         plan.repeat(totals.uniform_sample(7));
-        let request = UsageRequest {
-            minutes,
-            scope,
-            service: None,
-            limit: 1,
-            rules,
-            is_quick: false,
-            retention,
-        };
-        let origin =
-            SampleOrigin { tenants: Vec::new(), request, last_deletion: 0, time: Duration::ZERO };
         let sample = Arc::new(UsageSample::new(&totals, RollupOptions::DEFAULT, UnixNanos(0)));
         let cache = UsageSampleCache::new(&CacheBudget::new(&Deps::system(1), 0));
         cache.insert(CachedSample { origin: origin.clone(), sample, rest: Some(plan) });
@@ -139,20 +137,6 @@ mod tests {
 
     #[test]
     fn a_sample_stands_for_nearly_the_same_range_until_something_is_deleted() {
-        let origin = |minutes, service: Option<&str>, last_deletion| {
-            let (scope, service) = (ServiceScope::ALL, service.map(str::to_owned));
-            let (rules, retention) = Default::default();
-            let request = UsageRequest {
-                minutes,
-                scope,
-                service,
-                limit: 1,
-                rules,
-                is_quick: false,
-                retention,
-            };
-            SampleOrigin { tenants: Vec::new(), request, last_deletion, time: Duration::ZERO }
-        };
         let hour = origin(100..160, None, 0);
         assert!(hour.stands_for(&origin(104..164, None, 0)));
         for other in

@@ -17,8 +17,8 @@ use clew_traceql::Static;
 use clew_traceql::conditions::equals;
 
 use super::releases::ServiceRelease;
-use super::timeline::weight_of;
 use super::versions::is_entry_kind;
+use crate::report::figures::uncounted;
 use crate::stats::{NANOS_PER_MS, Proportion, poisson_deviance};
 
 /// The accepted probability of each verdict if both versions are the same.
@@ -167,7 +167,7 @@ pub fn operation_stats(
         let is_selected = *service == release.service
             && (is_entry_kind(*kind) || !release.has_entry_spans)
             && detail.dimensions.label_value(SERVICE_VERSION).as_deref() == Some(version);
-        is_selected.then(|| (name, i32::from(*status) == ERROR, weight_of(series).to_bits()))
+        is_selected.then(|| (name, i32::from(*status) == ERROR, series.multiplier().to_bits()))
     }));
     let mut sums = BTreeMap::<_, SeriesStats>::new();
     for (_, cells) in rollup.indexed().filter(|(minute, _)| minutes.contains(minute)) {
@@ -232,7 +232,6 @@ impl ReleaseComparison {
     /// Gives each operation the query for its requests in the new version. `requests` is the condition
     /// for those of all operations, which were counted in `minutes`.
     pub fn link_requests(&mut self, requests: &str, minutes: &Range<Minute>) {
-        let [start, end] = [minutes.start, minutes.end].map(|minute| u64::from(minute) * 60);
         for each in &mut self.operations {
             // A `*` stands for an ID or for itself. The route `GET /*` must not find all others.
             let name = match id_pattern(&each.operation) {
@@ -245,10 +244,7 @@ impl ReleaseComparison {
             let has_spans = each.new.requests > 0 && *each.operation != *OVERFLOW_NAME;
             each.spans = has_spans.then(|| LinkedCount {
                 count: Some(each.new.requests),
-                q: format!("{{ {requests} && {name} }}"),
-                start,
-                end,
-                ..LinkedCount::default()
+                ..uncounted(format!("{{ {requests} && {name} }}"), minutes)
             });
         }
     }

@@ -110,11 +110,6 @@ impl ChangeTimeline {
     }
 }
 
-/// How many spans each one of a series stands for.
-pub(super) fn weight_of(series: &RollupSeries) -> f64 {
-    series.weight().unwrap_or(1.0)
-}
-
 /// The mean weight of the spans of each key. Rates are multiplied by it, but tests are not: only spans
 /// that arrived are evidence.
 pub(super) fn mean_weights<K: Ord>(
@@ -122,7 +117,7 @@ pub(super) fn mean_weights<K: Ord>(
     key: impl Fn(&RollupSeries) -> Option<K>,
 ) -> impl Fn(&K) -> f64 {
     let mut sums = BTreeMap::<K, (f64, f64)>::new();
-    if rollup.series().iter().any(|series| weight_of(series) != 1.0) {
+    if rollup.series().iter().any(|series| series.multiplier() != 1.0) {
         let mut counts = vec![0.0; rollup.series().len()];
         for (series, stats) in rollup.indexed().flat_map(|(_, cells)| cells) {
             counts[series] += stats.count as f64;
@@ -131,7 +126,7 @@ pub(super) fn mean_weights<K: Ord>(
         {
             let Some(key) = key(series) else { continue };
             let (weighted, spans) = sums.entry(key).or_default();
-            *weighted += count * weight_of(series);
+            *weighted += count * series.multiplier();
             *spans += count;
         }
     }

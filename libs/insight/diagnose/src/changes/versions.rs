@@ -3,16 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use clew_model::otlp::view::kind;
 use clew_model::semconv::{SERVICE_VERSION, VersionAttribute};
 use clew_rollup::{Rollup, RollupSeries, ServiceIdentity};
 
-use super::timeline::{ChangeTimeline, StepCounts, weight_of};
+use super::timeline::{ChangeTimeline, StepCounts};
 
-/// The numbers of the span kinds `server` and `consumer` in OTLP.
-const ENTRY_KINDS: [u8; 2] = [2, 5];
-
-pub(super) fn is_entry_kind(kind: u8) -> bool {
-    ENTRY_KINDS.contains(&kind)
+/// Whether a span of this kind serves a request.
+pub fn is_entry_kind(span_kind: u8) -> bool {
+    matches!(i32::from(span_kind), kind::SERVER | kind::CONSUMER)
 }
 
 /// The traffic of a service by version.
@@ -85,7 +84,12 @@ impl VersionTable {
         let counted = timeline.count_by(operations, |series| match series {
             RollupSeries::Operation { service, kind, detail, .. } if is_selected(service) => {
                 let version = detail.dimensions.label_value(SERVICE_VERSION);
-                Some((service.clone(), version, is_entry_kind(*kind), weight_of(series).to_bits()))
+                Some((
+                    service.clone(),
+                    version,
+                    is_entry_kind(*kind),
+                    series.multiplier().to_bits(),
+                ))
             }
             _ => None,
         });

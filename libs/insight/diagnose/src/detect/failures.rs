@@ -139,7 +139,7 @@ fn error_groups(table: &DiagnosisTable<'_>, input: &DiagnosisInput) -> Vec<(usiz
                     let counts = groups
                         .entry((service, failure.fingerprint))
                         .or_insert_with(|| vec![0.0; table.timeline.len()]);
-                    counts[step] += series.weight().unwrap_or(1.0) * to_f64(stats.count);
+                    counts[step] += series.multiplier() * to_f64(stats.count);
                 }
             }
         }

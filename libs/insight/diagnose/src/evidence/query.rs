@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use clew_api::diagnose::AttributeOwner;
 use clew_api::figure::LinkedCount;
-use clew_rollup::{OVERFLOW_NAME, RequestClass, ServiceIdentity, id_pattern};
-use clew_traceql::conditions::{any_of, equals, is_rejected, service_equals};
-use clew_traceql::{AttributeScope, Static};
+use clew_rollup::{OVERFLOW_NAME, RequestClass, ServiceIdentity};
+use clew_traceql::AttributeScope;
+use clew_traceql::conditions::{any_of, is_rejected, service_equals};
 
 use super::attributes::AttributeValue;
 use super::contrast::AttributeFinding;
@@ -14,7 +14,9 @@ use super::observation::{CallEdge, SpanObservation, is_about_calls};
 use super::sample::{EvidenceSample, SampleGroups, share, worst_per_request};
 use crate::diagnosis::{Cause, CauseKind, UserEffect};
 use crate::report::ENDPOINTS_MAX;
-use crate::report::requests::{FAILED, RequestSelector, duration_at_least, roots, to_spanset};
+use crate::report::requests::{
+    FAILED, RequestSelector, duration_at_least, pattern_condition, roots, to_spanset,
+};
 
 /// Suspects take longer, or have more calls, than this percentile of the baseline.
 const SUSPECT_PERCENTILE: usize = 98;
@@ -32,11 +34,7 @@ fn service_condition(cause: &Cause, name: &str) -> String {
 
 /// The condition for the spans of an operation, in which `*` stands for IDs.
 fn name_condition(operation: &str) -> Option<String> {
-    match id_pattern(operation) {
-        _ if matches!(operation, "" | OVERFLOW_NAME) => None,
-        Some(pattern) => Some(format!("name =~ {}", Static::string(&pattern))),
-        None => Some(equals("name", operation)),
-    }
+    (!matches!(operation, "" | OVERFLOW_NAME)).then(|| pattern_condition("name", operation))
 }
 
 fn operation_conditions(cause: &Cause, service: &str, operation: &str) -> Vec<String> {

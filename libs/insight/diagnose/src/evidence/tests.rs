@@ -56,7 +56,16 @@ fn explain_seeded(seed: u64, mut cause: Cause, always: Change<'_>, fault: Change
 }
 
 fn explain(cause: Cause, fault: impl Fn(&mut Request)) -> Cause {
-    explain_seeded(1, cause, &|_, _| {}, &|request, _| fault(request))
+    explain_with(cause, |_| {}, fault)
+}
+
+/// `always` changes the requests of the baseline, too.
+fn explain_with(
+    cause: Cause,
+    always: impl Fn(&mut Request),
+    fault: impl Fn(&mut Request),
+) -> Cause {
+    explain_seeded(1, cause, &|request, _| always(request), &|request, _| fault(request))
 }
 
 fn values(cause: &Cause) -> Vec<String> {
@@ -97,12 +106,12 @@ fn the_sender_of_a_more_frequent_kind_of_request_is_named() {
 fn cache_misses_became_more_frequent() {
     for misses in [8, 10] {
         let miss = |tenths: u64| {
-            move |request: &mut Request, _: &mut SeededRng| {
+            move |request: &mut Request| {
                 let is_miss = request.number % 10 < tenths;
                 (request.cache_hit, request.queries) = (Some(!is_miss), is_miss.into());
             }
         };
-        let cause = explain_seeded(1, more_queries(), &miss(1), &miss(misses));
+        let cause = explain_with(more_queries(), miss(1), miss(misses));
         let expected = format!("; cache.hit = false became more frequent: 10 % -> {misses}0 %");
         assert_eq!(cause.attribute_clause(), expected);
         assert_eq!(values(&cause), ["span.cache.hit=false"]);
@@ -159,10 +168,8 @@ fn a_rollout_is_named_while_it_lasts_and_afterwards() {
 #[test]
 fn the_slow_shard_of_a_fan_out_is_named() {
     let call = new_cause(CauseKind::Call, "orders", "shard-3", "SELECT");
-    let fan_out = |request: &mut Request, _: &mut SeededRng| {
-        (request.queries, request.slow_shard) = (8, Some(8))
-    };
-    let cause = explain_seeded(1, call, &fan_out, &|request, _| request.slow_shard = Some(3));
+    let fan_out = |request: &mut Request| (request.queries, request.slow_shard) = (8, Some(8));
+    let cause = explain_with(call, fan_out, |request| request.slow_shard = Some(3));
     assert_eq!(values(&cause), ["span.db.name=shard-3"]);
     assert_eq!(example_spans(&cause)[0], 8);
 }
@@ -170,8 +177,8 @@ fn the_slow_shard_of_a_fan_out_is_named() {
 #[test]
 fn a_gap_before_each_query_is_a_wait() {
     for cache_hit in [Some(false), None] {
-        let always = |request: &mut Request, _: &mut SeededRng| request.cache_hit = cache_hit;
-        let cause = explain_seeded(1, slow_orders(), &always, &|request, _| request.own_ms[1] = 80);
+        let always = |request: &mut Request| request.cache_hit = cache_hit;
+        let cause = explain_with(slow_orders(), always, |request| request.own_ms[1] = 80);
         assert_eq!((cause.kind, &*cause.callee), (CauseKind::Wait, "ordersdb"));
         assert!(example_spans(&cause).iter().all(|span| *span > 3), "{cause:#?}");
     }
@@ -181,10 +188,10 @@ fn a_gap_before_each_query_is_a_wait() {
 fn computing_is_no_wait() {
     for own_ms in [[160, 1, 2], [4, 1, 160], [50, 50, 50], [80, 20, 40]] {
         for (cache_hit, queries) in [(Some(false), 2), (None, 1), (None, 2), (None, 9)] {
-            let always = |request: &mut Request, _: &mut SeededRng| {
+            let always = |request: &mut Request| {
                 (request.cache_hit, request.queries) = (cache_hit, queries);
             };
-            let cause = explain_seeded(1, slow_orders(), &always, &|of, _| of.own_ms = own_ms);
+            let cause = explain_with(slow_orders(), always, |of| of.own_ms = own_ms);
             assert_eq!(cause.kind, CauseKind::OwnTime, "{own_ms:?} {cache_hit:?} {queries}");
         }
     }
@@ -195,11 +202,11 @@ fn more_gaps_of_the_usual_length_are_no_wait() {
     let cause = explain(slow_orders(), |request| request.queries = 60);
     assert_eq!(cause.kind, CauseKind::OwnTime);
     let miss = |tenths: u64| {
-        move |request: &mut Request, _: &mut SeededRng| {
+        move |request: &mut Request| {
             (request.own_ms[1], request.queries) = (30, (request.number % 10 < tenths).into());
         }
     };
-    assert_eq!(explain_seeded(1, slow_orders(), &miss(1), &miss(8)).kind, CauseKind::OwnTime);
+    assert_eq!(explain_with(slow_orders(), miss(1), miss(8)).kind, CauseKind::OwnTime);
 }
 
 #[test]
@@ -207,9 +214,8 @@ fn a_span_with_the_added_time_is_named() {
     for (name, kind) in
         [("acquire lock", CauseKind::OwnTime), ("pool.getConnection", CauseKind::Wait)]
     {
-        let step =
-            |ms| move |request: &mut Request, _: &mut SeededRng| request.step = Some((name, ms));
-        let cause = explain_seeded(1, slow_orders(), &step(1), &step(90));
+        let step = |ms| move |request: &mut Request| request.step = Some((name, ms));
+        let cause = explain_with(slow_orders(), step(1), step(90));
         assert_eq!((cause.kind, cause.found.slow_span.as_deref()), (kind, Some(name)));
         assert!(example_spans(&cause).iter().all(|span| [5, 7].contains(span)), "{cause:#?}");
     }
@@ -218,10 +224,10 @@ fn a_span_with_the_added_time_is_named() {
 #[test]
 fn the_exception_that_grew_is_named_and_not_the_commonest() {
     let failing = Cause { each: (0.1, 0.15), ..new_cause(CauseKind::Error, "", "orders", "") };
-    let background = |request: &mut Request, _: &mut SeededRng| {
+    let background = |request: &mut Request| {
         request.exception = (request.number.is_multiple_of(10)).then_some("Cancelled");
     };
-    let cause = explain_seeded(1, failing, &background, &|request, _| {
+    let cause = explain_with(failing, background, |request| {
         request.exception =
             request.exception.or((request.number % 20 == 1).then_some("NullPointer"));
     });
@@ -235,11 +241,15 @@ fn the_exception_that_grew_is_named_and_not_the_commonest() {
 #[test]
 fn timeouts_and_retries_are_recognised() {
     for cause in [more_queries(), new_cause(CauseKind::Error, "orders", "ordersdb", "SELECT")] {
-        let cause = explain_seeded(1, cause, &|request, _| request.queries = 1, &|request, _| {
-            if request.number.is_multiple_of(5) {
-                (request.queries, request.timeout_ms) = (2, Some(500));
-            }
-        });
+        let cause = explain_with(
+            cause,
+            |request| request.queries = 1,
+            |request| {
+                if request.number.is_multiple_of(5) {
+                    (request.queries, request.timeout_ms) = (2, Some(500));
+                }
+            },
+        );
         let found = &cause.found;
         assert_eq!(
             (&*found.exception, found.timeout_ms, found.retried),
@@ -270,10 +280,10 @@ fn nothing_is_found_by_chance() {
 
 #[test]
 fn a_value_that_always_was_slow_does_not_explain_a_general_slowdown() {
-    let always = |request: &mut Request, _: &mut SeededRng| {
+    let always = |request: &mut Request| {
         request.own_ms[2] = if request.is_large { 100 } else { 2 };
     };
-    let cause = explain_seeded(1, slow_orders(), &always, &|request, _| {
+    let cause = explain_with(slow_orders(), always, |request| {
         request.own_ms = request.own_ms.map(|ms| ms * 3);
     });
     assert_eq!(values(&cause), [""; 0]);
@@ -291,9 +301,8 @@ fn an_empty_sample_yields_only_a_query() {
 
 #[test]
 fn time_before_the_only_query_may_be_a_wait() {
-    let one_query =
-        |request: &mut Request, _: &mut SeededRng| (request.cache_hit, request.queries) = (None, 1);
-    let cause = explain_seeded(1, slow_orders(), &one_query, &|request, _| request.own_ms[1] = 200);
+    let one_query = |request: &mut Request| (request.cache_hit, request.queries) = (None, 1);
+    let cause = explain_with(slow_orders(), one_query, |request| request.own_ms[1] = 200);
     assert_eq!(cause.kind, CauseKind::OwnTime);
     assert_eq!(
         cause.sentence(),
@@ -309,10 +318,10 @@ fn the_sample_of_failed_calls_needs_no_span_of_their_server() {
 
 #[test]
 fn an_old_version_in_one_region_is_a_combination_even_on_one_pod() {
-    let versions = |request: &mut Request, _: &mut SeededRng| {
+    let versions = |request: &mut Request| {
         request.version = if request.pod < 3 { "2.3" } else { request.version };
     };
-    let cause = explain_seeded(1, slow_orders(), &versions, &|request, _| {
+    let cause = explain_with(slow_orders(), versions, |request| {
         if request.pod < 3 && request.region() == "eu" {
             request.own_ms[2] = 200;
         }

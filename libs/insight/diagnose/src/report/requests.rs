@@ -1,11 +1,19 @@
 //! TraceQL for whole requests, which rollups count by their root spans.
 
 use clew_model::semconv::{CountingRules, PeerRole};
-use clew_rollup::{RequestClass, ServiceIdentity};
+use clew_rollup::{RequestClass, ServiceIdentity, id_pattern};
 use clew_traceql::Static;
-use clew_traceql::conditions::{is_rejected, lacks, peer_fields, service_equals};
+use clew_traceql::conditions::{equals, is_rejected, lacks, peer_fields, service_equals};
 
 pub(crate) const FAILED: &str = "status = error";
+
+/// A condition for a text in which `*` stands for anything.
+pub fn pattern_condition(field: &str, pattern: &str) -> String {
+    match id_pattern(pattern) {
+        Some(regex) => format!("{field} =~ {}", Static::string(&regex)),
+        None => equals(field, pattern),
+    }
+}
 
 pub(crate) fn to_spanset(conditions: &[String]) -> String {
     format!("{{ {} }}", conditions.join(" && "))

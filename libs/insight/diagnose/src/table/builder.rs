@@ -194,7 +194,7 @@ impl<'a> DiagnosisTable<'a> {
                 endpoint.filter(|at| *self.classes[*at as usize].operation != *OVERFLOW_NAME);
             let ends = services_of(series).map(|end| Some(ordinals.services[end?]));
             let placed = PlacedSeries { series, endpoint, ends, cells: Vec::with_capacity(length) };
-            Some((placed, class, series.weight().unwrap_or(1.0)))
+            Some((placed, class, series.multiplier()))
         };
         let mut by_series =
             Vec::from_iter(rollup.series()[batch.series.clone()].iter().zip(lengths).map(place));

@@ -18,8 +18,9 @@ pub(crate) struct StepStats<'a> {
 }
 
 /// How a visit or a call may go wrong.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) enum BadOutcome {
+    #[default]
     Failed,
     /// With a status of 4xx, or the same in an RPC.
     Rejected,

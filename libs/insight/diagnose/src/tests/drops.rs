@@ -115,21 +115,11 @@ fn the_end_of_all_traffic_is_stated_plainly() {
 fn a_consumer_that_stops_leaves_messages_in_its_queue() {
     let consumed = |sent: u64| {
         let record = |minute: &mut MinuteRecorder<'_>| {
-            let is_normal = minute.minute < ONSET;
+            let (sent, consumed) = if minute.minute < ONSET { (60, 60) } else { (sent, 0) };
             minute.shop(60, 60);
-            minute.edge(
-                ["web", "mails"],
-                ConnectionType::Messaging,
-                if is_normal { 60 } else { sent },
-                false,
-            );
-            minute.requests("mailer", "send", if is_normal { 60 } else { 0 }, 9);
-            minute.edge(
-                ["mails", "mailer"],
-                ConnectionType::Messaging,
-                if is_normal { 60 } else { 0 },
-                false,
-            );
+            minute.edge(["web", "mails"], ConnectionType::Messaging, sent, false);
+            minute.requests("mailer", "send", consumed, 9);
+            minute.edge(["mails", "mailer"], ConnectionType::Messaging, consumed, false);
         };
         sentences(&diagnose_hour(record).causes)
     };
@@ -228,9 +218,7 @@ fn a_few_failing_requests_come_before_many_messages_that_are_minutes_late() {
         minute.messages(5, |_, number| lag_ms + number * lag_ms / 100);
         let class = minute.class.clone();
         minute.count(&request_series(class.clone()), failed, 40, true);
-        let (dimensions, operation) = (Dimensions::default(), "work".into());
-        let visits = RollupSeries::Own { dimensions, class, service: service("web"), operation };
-        minute.count(&visits, failed, 5, true);
+        minute.count(&visit_series(&class, "web", "work"), failed, 5, true);
     });
     let kinds = Vec::from_iter(found.causes.iter().map(|cause| cause.kind));
     assert_eq!(kinds, [CauseKind::Error, CauseKind::Queue]);

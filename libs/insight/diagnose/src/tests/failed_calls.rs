@@ -7,9 +7,7 @@ use crate::diagnosis::UserEffect;
 impl MinuteRecorder<'_> {
     /// Requests that `web` fails or rejects. With `is_origin`, its visits count so, too.
     fn unsuccessful_requests(&mut self, count: u64, ms: u64, effect: UserEffect, is_origin: bool) {
-        let (class, dimensions) = (self.class.clone(), Dimensions::default());
-        let (service, operation) = (service("web"), "work".into());
-        let visits = RollupSeries::Own { class: class.clone(), service, operation, dimensions };
+        let (class, visits) = (self.class.clone(), visit_series(&self.class, "web", "work"));
         for (series, ms, is_bad) in [(request_series(class), ms, true), (visits, 5, is_origin)] {
             self.count(&series, count, ms, is_bad && effect == UserEffect::Failed);
             if is_bad && effect == UserEffect::Rejected {
@@ -26,10 +24,7 @@ fn timeout_causes(effect: UserEffect) -> Vec<Cause> {
         minute.requests("web", "buy", 60 - timeouts, 40);
         minute.gaps(["web", "db"], 60 - timeouts, false);
         minute.unsuccessful_requests(timeouts, 3_040, effect, effect == UserEffect::Rejected);
-        let ([client, server], class) = (["web", "db"].map(service), minute.class.clone());
-        let (operation, dimensions) = ("work".into(), Dimensions::default());
-        let gap = RollupSeries::Gap { class, client, server, operation, dimensions };
-        minute.count(&gap, timeouts, 3_001, true);
+        minute.count(&gap_series(&minute.class, ["web", "db"], "work"), timeouts, 3_001, true);
         minute.edge(["web", "db"], ConnectionType::Direct, timeouts, true);
     });
     found.causes

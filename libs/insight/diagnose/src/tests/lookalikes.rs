@@ -21,12 +21,8 @@ fn long_requests_that_have_not_ended_are_no_drop() {
     let causes = |ms: u64| {
         let found = diagnose_hour(|minute| {
             minute.shop(60, 60);
-            minute.requests(
-                "reports",
-                "build",
-                if minute.minute < WINDOW.end - 5 { 40 } else { 0 },
-                ms,
-            );
+            let ended = if minute.minute < WINDOW.end - 5 { 40 } else { 0 };
+            minute.requests("reports", "build", ended, ms);
         });
         found.causes.len()
     };
@@ -61,13 +57,7 @@ fn an_operation_that_loses_its_name_to_a_limit_is_no_slower() {
         minute.shop(60, 60);
         let slow = if minute.minute < ONSET { "report" } else { OVERFLOW_NAME };
         for (operation, ms) in [(OVERFLOW_NAME, 5), (slow, 300)] {
-            let series = RollupSeries::Own {
-                class: minute.class.clone(),
-                service: service("stock"),
-                operation: operation.into(),
-                dimensions: Dimensions::default(),
-            };
-            minute.count(&series, 30, ms, false);
+            minute.count(&visit_series(&minute.class, "stock", operation), 30, ms, false);
         }
     });
     assert_eq!(sentences(&found.causes), [""; 0]);
@@ -105,10 +95,8 @@ fn messages_that_await_their_consumer_are_no_additional_calls() {
             minute.visits("mailer", 60, 5);
             minute.gaps(["web", "mails"], queued, false);
             for (receiver, count) in [("mailer", delivered), ("mails", queued)] {
-                let [client, server] = ["web", receiver].map(service);
-                let (connection, side) = (ConnectionType::Messaging, CallSide::Client);
-                let detail = Default::default();
-                let series = RollupSeries::Call { client, server, connection, side, detail };
+                let series =
+                    call_series(["web", receiver], ConnectionType::Messaging, CallSide::Client);
                 minute.count(&series, count, 30, false);
             }
         });
@@ -123,12 +111,7 @@ fn a_few_requests_that_repeat_a_failure_are_no_outage() {
     let causes = |repeated: u64| {
         let found = diagnose_hour(|minute| {
             minute.shop(60, 60);
-            let series = RollupSeries::Own {
-                class: minute.class.clone(),
-                service: service("audit"),
-                operation: "work".into(),
-                dimensions: Dimensions::default(),
-            };
+            let series = visit_series(&minute.class, "audit", "work");
             minute.count(&series, 9, 5, false);
             minute.count(&series, 1, 5, true);
             if minute.minute >= WINDOW.end - 3 {
@@ -147,12 +130,8 @@ fn one_request_that_repeats_a_failure_in_a_rare_operation_is_no_outage() {
     let causes = |repeated: u64| {
         let found = diagnose_hour(|minute| {
             minute.shop(60, 60);
-            let [common, rare] = ["list", "get"].map(|operation| RollupSeries::Own {
-                class: minute.class.clone(),
-                service: service("audit"),
-                operation: operation.into(),
-                dimensions: Dimensions::default(),
-            });
+            let [common, rare] =
+                ["list", "get"].map(|operation| visit_series(&minute.class, "audit", operation));
             minute.count(&common, 50, 5, false);
             minute.count(&common, 1, 5, true);
             minute.count(&rare, 2, 5, false);

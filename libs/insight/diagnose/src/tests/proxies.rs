@@ -15,20 +15,10 @@ impl MinuteRecorder<'_> {
 
     /// Calls with their time on the way, and in all.
     fn whole_calls(&mut self, ends: [&str; 2], count: u64, (gap_ms, ms): (u64, u64), failed: bool) {
-        let ([client, server], class) = (ends.map(service), self.class.clone());
         for side in [CallSide::Client, CallSide::Server] {
-            let (client, server, detail) = (client.clone(), server.clone(), Default::default());
-            let connection = ConnectionType::Direct;
-            self.count(
-                &RollupSeries::Call { client, server, connection, side, detail },
-                count,
-                ms,
-                failed,
-            );
+            self.count(&call_series(ends, ConnectionType::Direct, side), count, ms, failed);
         }
-        let (operation, dimensions) = ("work".into(), Dimensions::default());
-        let gap = RollupSeries::Gap { class, client, server, operation, dimensions };
-        self.count(&gap, count, gap_ms, failed);
+        self.count(&gap_series(&self.class, ends, "work"), count, gap_ms, failed);
     }
 
     /// Requests whose call to `app` is refused.
@@ -41,10 +31,8 @@ impl MinuteRecorder<'_> {
 
     /// Requests for which `proxy` has no route. They fail, or are rejected.
     fn answer_unrouted(&mut self, count: u64, effect: UserEffect) {
-        let (class, dimensions) = (endpoint("proxy", "GET"), Dimensions::default());
-        let (service, operation) = (service("proxy"), "GET".into());
-        let visits = RollupSeries::Own { class: class.clone(), service, operation, dimensions };
-        for series in [visits, request_series(class)] {
+        let class = endpoint("proxy", "GET");
+        for series in [visit_series(&class, "proxy", "GET"), request_series(class)] {
             self.count(&series, count, 1, effect == UserEffect::Failed);
             if effect == UserEffect::Rejected {
                 self.rollup.stats_mut(self.minute, &series).rejected += count;

@@ -20,18 +20,7 @@ impl MinuteRecorder<'_> {
     }
 
     pub(super) fn visits(&mut self, name: &str, count: u64, ms: u64) {
-        let (class, operation) = (self.class.clone(), "work".into());
-        self.count(
-            &RollupSeries::Own {
-                dimensions: Dimensions::default(),
-                class,
-                service: service(name),
-                operation,
-            },
-            count,
-            ms,
-            false,
-        );
+        self.count(&visit_series(&self.class, name, "work"), count, ms, false);
     }
 
     pub(super) fn requests(&mut self, name: &str, operation: &str, count: u64, ms: u64) {
@@ -47,27 +36,12 @@ impl MinuteRecorder<'_> {
         count: u64,
         failed: bool,
     ) {
-        let [client, server] = ends.map(service);
-        let (side, detail) = (CallSide::Server, Default::default());
-        self.count(
-            &RollupSeries::Call { client, server, connection, side, detail },
-            count,
-            9,
-            failed,
-        );
+        self.count(&call_series(ends, connection, CallSide::Server), count, 9, failed);
     }
 
     /// Calls that have only the client's span.
     pub(super) fn gaps(&mut self, ends: [&str; 2], count: u64, failed: bool) {
-        let ([client, server], class) = (ends.map(service), self.class.clone());
-        let series = RollupSeries::Gap {
-            dimensions: Dimensions::default(),
-            class,
-            client,
-            server,
-            operation: "work".into(),
-        };
-        self.count(&series, count, 1, failed);
+        self.count(&gap_series(&self.class, ends, "work"), count, 1, failed);
         self.edge(ends, ConnectionType::Direct, count, failed);
     }
 
@@ -78,10 +52,7 @@ impl MinuteRecorder<'_> {
 
     /// Each of 30 messages from `web` waits `lag_ms(minute, number)` for `mailer`.
     pub(super) fn messages(&mut self, own_ms: u64, lag_ms: impl Fn(Minute, u64) -> u64) {
-        let [client, server] = ["web", "mailer"].map(service);
-        let (connection, side) = (ConnectionType::Messaging, CallSide::Queue);
-        let series =
-            RollupSeries::Call { client, server, connection, side, detail: Default::default() };
+        let series = call_series(["web", "mailer"], ConnectionType::Messaging, CallSide::Queue);
         (0..30).for_each(|number| {
             self.count(&series, 1, 10 + number % 10 + lag_ms(self.minute, number), false)
         });
@@ -101,17 +72,13 @@ impl MinuteRecorder<'_> {
     }
 }
 
-fn query() -> DiagnosisQuery {
-    DiagnosisQuery::new(WINDOW)
-}
-
 pub(super) fn diagnose_hour(record: impl Fn(&mut MinuteRecorder<'_>)) -> Diagnosis {
     let mut rollup = Rollup::default();
     for minute in WINDOW {
         let class = endpoint("", "");
         record(&mut MinuteRecorder { rollup: &mut rollup, minute, class });
     }
-    diagnose_rollup(&rollup, &query())
+    diagnose_rollup(&rollup, &DiagnosisQuery::new(WINDOW))
 }
 
 /// The causes if the shop is normal until `onset`, and then does what `fault` records.

@@ -1,25 +1,13 @@
 //! Which requests count, and how they end.
 
-use std::sync::Arc;
-
 use super::recorder::{MinuteRecorder, ONSET, diagnose_hour, sentences};
 use super::*;
-
-fn visit_series(class: &RequestClass) -> RollupSeries {
-    let (service, operation) = (class.service.clone(), Arc::clone(&class.operation));
-    RollupSeries::Own {
-        class: class.clone(),
-        service,
-        operation,
-        dimensions: Dimensions::default(),
-    }
-}
 
 impl MinuteRecorder<'_> {
     /// Requests that `web` serves alone, of which some are rejected.
     fn serve(&mut self, operation: &str, kind: RequestKind, count: u64, ms: u64, rejected: u64) {
         let class = RequestClass { kind, ..endpoint("web", operation) };
-        for series in [visit_series(&class), request_series(class)] {
+        for series in [visit_series(&class, "web", operation), request_series(class)] {
             self.count(&series, count, ms, false);
             let stats = self.rollup.stats_mut(self.minute, &series);
             stats.rejected += rejected;
@@ -72,7 +60,7 @@ fn the_first_rejections_that_are_counted_after_an_upgrade_are_no_cause() {
         let found = diagnose_hour(|minute| {
             let is_upgraded = minute.minute >= ONSET;
             minute.serve("list", RequestKind::User, 100, 20, if is_upgraded { 23 } else { 0 });
-            let visits = visit_series(&endpoint("web", "list"));
+            let visits = visit_series(&endpoint("web", "list"), "web", "list");
             let stats = minute.rollup.stats_mut(minute.minute, &visits);
             stats.classified *= u64::from(is_upgraded || knew_rejections);
             stats.since_v5 *= u64::from(is_upgraded && knew_rejections);
@@ -103,7 +91,7 @@ fn internal_work_only_counts_in_a_service_without_users() {
             minute.serve("list", RequestKind::User, 100, 20, 0);
             let class = RequestClass { kind: RequestKind::Internal, ..endpoint(name, "refresh") };
             let ms = if minute.minute < ONSET { 5 } else { 900 };
-            minute.count(&visit_series(&class), 60, ms, false);
+            minute.count(&visit_series(&class, name, "refresh"), 60, ms, false);
         });
         found.causes.len()
     };
@@ -134,9 +122,7 @@ fn a_figure_that_holds_for_one_endpoint_names_it() {
             let calls = if class == "buy" && minute.minute >= ONSET { 20 } else { 1 };
             minute.requests("web", class, count, 10 + 9 * calls);
             minute.calls(["web", "cart"], count * calls);
-            let (connection, side) = (ConnectionType::Direct, CallSide::Client);
-            let ([client, server], detail) = (["web", "cart"].map(service), Default::default());
-            let series = RollupSeries::Call { client, server, connection, side, detail };
+            let series = call_series(["web", "cart"], ConnectionType::Direct, CallSide::Client);
             minute.count(&series, count * calls, 9, false);
         }
     });

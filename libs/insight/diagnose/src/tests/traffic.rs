@@ -6,6 +6,8 @@
 
 use std::collections::BTreeSet;
 
+use clew_model::hash::{GOLDEN_GAMMA, splitmix64};
+
 use super::*;
 
 /// Minutes before the window, and in it.
@@ -19,11 +21,9 @@ pub(super) struct TestRng(pub(super) u64);
 
 impl TestRng {
     pub(super) fn next_uniform(&mut self) -> f64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut bits = self.0;
-        bits = (bits ^ (bits >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        bits = (bits ^ (bits >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        ((bits ^ (bits >> 31)) >> 11) as f64 / (1_u64 << 53) as f64
+        let bits = splitmix64(self.0);
+        self.0 = self.0.wrapping_add(GOLDEN_GAMMA);
+        (bits >> 11) as f64 / (1_u64 << 53) as f64
     }
 
     pub(super) fn next_normal(&mut self) -> f64 {
@@ -88,7 +88,7 @@ fn simulate_minute(
                 }
                 added += if is_culprit && fault != InjectedFault::Nothing { DELAY } else { 0.0 };
                 failed |= fails;
-                let name = |at: usize| service(&format!("service {}", char::from(b'a' + at as u8)));
+                let name = |at: usize| format!("service {}", char::from(b'a' + at as u8));
                 let operation = format!("do {}", "abcdef".split_at(rng.next_skewed(6)).0);
                 let mut count = |series: RollupSeries, ms: f64, fails: bool| {
                     let stats = rollup.stats_mut(minute, &series);
@@ -96,47 +96,17 @@ fn simulate_minute(
                     stats.repeated += u64::from(!seen.insert(series));
                 };
                 let (client, server) = (name(from), name(to));
+                let ends = [client.as_str(), server.as_str()];
+                count(visit_series(&class, &server, &operation), own, fails);
+                count(gap_series(&class, ends, &operation), gap, false);
                 count(
-                    RollupSeries::Own {
-                        dimensions: Dimensions::default(),
-                        class: class.clone(),
-                        service: server.clone(),
-                        operation: operation.clone().into(),
-                    },
-                    own,
-                    fails,
-                );
-                count(
-                    RollupSeries::Gap {
-                        dimensions: Dimensions::default(),
-                        class: class.clone(),
-                        client: client.clone(),
-                        server: server.clone(),
-                        operation: operation.into(),
-                    },
-                    gap,
-                    false,
-                );
-                let (connection, side) = (ConnectionType::Direct, CallSide::Client);
-                count(
-                    RollupSeries::Call {
-                        client,
-                        server,
-                        connection,
-                        side,
-                        detail: Default::default(),
-                    },
+                    call_series(ends, ConnectionType::Direct, CallSide::Client),
                     gap + own,
                     fails,
                 );
             }
         }
-        let own = RollupSeries::Own {
-            dimensions: Dimensions::default(),
-            class: class.clone(),
-            service: service("service a"),
-            operation: "serve".into(),
-        };
+        let own = visit_series(&class, "service a", "serve");
         rollup.stats_mut(minute, &own).count((whole * rng.next_uniform() * 1e6) as u64, false, 0);
         let stats = rollup.stats_mut(minute, &request_series(class));
         stats.count(((whole + added) * 1e6) as u64, failed, 0);

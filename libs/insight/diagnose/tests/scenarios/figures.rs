@@ -8,7 +8,7 @@ use clew_model::otlp::view::kind;
 use clew_rollup::{Minute, to_minute};
 use clew_workload::scenario::{Scenario, SkeletonSpan};
 
-use super::{START, StepPlan, count_traffic, diagnose_window};
+use super::{START, StepPlan, count_traffic, diagnose_window, quiet_scenarios};
 
 /// The time for which the span at `at` waited for none of its calls.
 fn own_ms(trace: &[SkeletonSpan], at: usize) -> f64 {
@@ -64,9 +64,8 @@ fn mean_during(cause: &Cause, scenario: &Scenario, minutes: &Range<Minute>) -> f
 
 #[test]
 fn the_figure_of_a_delay_is_the_mean_of_all_spans_that_it_names() {
-    let quiet = (0..).map(Scenario::generate).filter(|of| of.system.requests_per_second < 3.0);
     let mut checked = 0;
-    for scenario in quiet.take(30) {
+    for scenario in quiet_scenarios().take(30) {
         let diagnosis =
             diagnose_window(&scenario.window, &count_traffic(&scenario).0, StepPlan::ByMinute);
         for cause in diagnosis.causes.iter().filter(|of| {

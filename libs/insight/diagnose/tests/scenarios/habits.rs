@@ -5,11 +5,7 @@ use clew_workload::scenario::{
     ClientLayers, FaultEffect, FaultTarget, NodeKind, ProgramHabits, Scenario, UntidyScenario,
 };
 
-use super::{HEALTHY, START, ScenarioScore, StepPlan, judge, tidy};
-
-fn quiet_scenarios() -> impl Iterator<Item = Scenario> {
-    (0..).map(Scenario::generate).filter(|of| of.system.requests_per_second < 3.0)
-}
+use super::{HEALTHY, START, ScenarioScore, StepPlan, judge, quiet_scenarios, tidy};
 
 /// The number of calls, and of those that failed.
 fn count_calls(rollup: &Rollup) -> (u64, u64) {

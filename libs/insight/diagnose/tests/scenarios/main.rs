@@ -258,6 +258,10 @@ fn the_long_steps_of_a_large_system_find_them_too() {
     assert!(score.0[HEALTHY].1.is_empty(), "{}", score.report());
 }
 
+fn quiet_scenarios() -> impl Iterator<Item = Scenario> {
+    (0..).map(Scenario::generate).filter(|of| of.system.requests_per_second < 3.0)
+}
+
 fn tidy(scenario: Scenario) -> UntidyScenario {
     UntidyScenario {
         scenario,
@@ -270,9 +274,8 @@ fn tidy(scenario: Scenario) -> UntidyScenario {
 
 #[test]
 fn background_work_does_not_change_the_first_cause() {
-    let quiet = (0..).map(Scenario::generate).filter(|of| of.system.requests_per_second < 3.0);
     let mut causes = 0;
-    for scenario in quiet.take(12) {
+    for scenario in quiet_scenarios().take(12) {
         let first_cause = |background: &[BackgroundWork]| {
             let case = UntidyScenario { background: background.to_vec(), ..tidy(scenario.clone()) };
             let diagnosis =
