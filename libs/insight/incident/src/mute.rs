@@ -105,22 +105,12 @@ impl MuteRule {
     /// # Errors
     /// If a text is too long, or the request has no valid end.
     pub fn new(id: String, request: MuteRequest, now: UnixNanos) -> Result<MuteRule, MuteError> {
-        let MuteRequest {
-            filter,
-            start,
-            end,
-            duration,
-            time_zone,
-            recurrence,
-            until_worse,
-            author,
-            comment,
-        } = request;
-        let (author, comment) = (author.unwrap_or_default(), comment.unwrap_or_default());
+        let author = request.author.unwrap_or_default();
+        let comment = request.comment.unwrap_or_default();
         check_text("author", &author, TEXT_BYTES_MAX)?;
         check_text("comment", &comment, COMMENT_BYTES_MAX)?;
-        let recurrence = recurrence.map(WeeklySchedule::try_from).transpose()?;
-        let zone = match (time_zone, &recurrence) {
+        let recurrence = request.recurrence.map(WeeklySchedule::try_from).transpose()?;
+        let zone = match (request.time_zone, &recurrence) {
             (None, Some(schedule)) => schedule.time_zone().clone(),
             (name, _) => find_time_zone(name.as_deref()).ok_or_else(|| {
                 MuteError("invalid time_zone: use an IANA name such as Europe/Berlin".to_owned())
@@ -130,9 +120,9 @@ impl MuteRule {
             let advice = "use a time such as 2026-01-31T12:00:00Z";
             parse_in_zone(text, &zone).ok_or_else(|| MuteError(format!("invalid {name}: {advice}")))
         };
-        let start = start.map_or(Ok(now), |start| time("start", &start))?;
-        let until_worse = until_worse == Some(true);
-        let end = match (end, duration) {
+        let start = request.start.map_or(Ok(now), |start| time("start", &start))?;
+        let until_worse = request.until_worse == Some(true);
+        let end = match (request.end, request.duration) {
             (Some(end), None) => time("end", &end)?,
             (None, Some(duration)) => {
                 start.saturating_add(parse_duration(&duration).map_err(|_| {
@@ -148,7 +138,7 @@ impl MuteRule {
         }
         Ok(MuteRule {
             id,
-            filter: check_filter(filter)?,
+            filter: check_filter(request.filter)?,
             start,
             end,
             recurrence,

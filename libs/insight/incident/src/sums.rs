@@ -21,7 +21,7 @@ pub(crate) const READ_MINUTES: u32 = 10;
 /// Up to this many series in a minute, operations and endpoints are kept apart.
 const NAMED_SERIES_MAX: usize = 2_000;
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct RecentSums {
     pub(crate) rollup: Rollup,
     pub(crate) minutes: Range<Minute>,
@@ -33,8 +33,7 @@ pub(crate) struct RecentSums {
 
 impl RecentSums {
     pub(crate) fn new(has_names: bool, bytes_max: usize) -> RecentSums {
-        let (rollup, incomplete) = Default::default();
-        RecentSums { rollup, minutes: 0..0, has_names, incomplete, bytes_max }
+        RecentSums { has_names, bytes_max, ..RecentSums::default() }
     }
 
     /// A figure in each minute.

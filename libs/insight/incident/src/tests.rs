@@ -55,16 +55,25 @@ impl WatchedSystem {
         }
     }
 
+    /// One service that has these effects in these minutes of consecutive days, and is watched on the last.
+    fn with_days(days: &[(FaultEffect, Range<Minute>)], visits: f64) -> WatchedSystem {
+        let faults = days
+            .iter()
+            .zip(0..)
+            .map(|((effect, of), day)| (0..1, *effect, day * DAY + of.start..day * DAY + of.end));
+        let mut watched = WatchedSystem::new(1, &Vec::from_iter(faults));
+        watched.system.now += DAY * Minute::try_from(days.len() - 1).unwrap();
+        watched.system.visits = visits;
+        watched
+    }
+
     fn judge(&mut self, from: Minute) -> usize {
         let stored = self.incidents();
         let policy =
             TriagePolicy { mutes: &self.mutes, ticket_environments: &["staging".to_owned()] };
         let records = WatchedRecords { incidents: &stored, routines: &mut self.routines, policy };
         let judging = self.watcher.judge(&self.system, records, from..self.system.now);
-        let Poll::Ready(Ok(updates)) = pin!(judging).poll(&mut Context::from_waker(Waker::noop()))
-        else {
-            panic!("the simulated system never waits");
-        };
+        let updates = finish(judging);
         let count = updates.len();
         let open = stored.into_iter().filter(Incident::is_open);
         let mut incidents = BTreeMap::from_iter(open.map(|incident| (incident.id, incident)));
@@ -140,6 +149,22 @@ impl WatchedSystem {
             .map(|of| (of.kind, of.at / 60 - u64::from(START)))
             .collect()
     }
+}
+
+fn finish<T>(work: impl Future<Output = Result<T, ()>>) -> T {
+    let Poll::Ready(Ok(output)) = pin!(work).poll(&mut Context::from_waker(Waker::noop())) else {
+        panic!("the simulated system never waits");
+    };
+    output
+}
+
+/// The kinds of the notifications for a receiver that has had the events up to `delivered`.
+fn told(
+    incident: &Incident,
+    delivered: u32,
+    takes: impl Fn(&FaultAlert) -> bool,
+) -> Vec<IncidentEventKind> {
+    incident.undelivered_notifications(delivered, takes).iter().map(|of| of.kind).collect()
 }
 
 #[test]
@@ -242,15 +267,7 @@ fn only_faults_with_one_cause_are_one_incident() {
     let mut faults = Vec::from(onsets.map(|(at, onset)| (at..at + 1, effect(at), 3 * onset..20)));
     // The same service, but after its first fault.
     faults.push((1..2, SLOW, 24..30));
-    assert_eq!(watched_until(8, &faults, 40).len(), 6);
-}
-
-fn watched_until(
-    services: u32,
-    faults: &[(Range<u32>, FaultEffect, Range<Minute>)],
-    minute: Minute,
-) -> Vec<String> {
-    WatchedSystem::new(services, faults).run_until(minute).summary()
+    assert_eq!(WatchedSystem::new(8, &faults).run_until(40).summary().len(), 6);
 }
 
 #[test]

@@ -52,6 +52,12 @@ pub struct IncidentUpdate {
     pub upstream: BTreeMap<Arc<str>, Vec<Arc<str>>>,
 }
 
+impl From<Incident> for IncidentUpdate {
+    fn from(incident: Incident) -> IncidentUpdate {
+        IncidentUpdate { incident, ..IncidentUpdate::default() }
+    }
+}
+
 impl IncidentUpdate {
     /// A diagnosis that misses the incident changes nothing.
     fn describe(&mut self, (diagnosis, partial): &(Diagnosis, bool), has_names: bool) {
@@ -76,7 +82,7 @@ pub struct WatchedRecords<'a> {
     pub policy: TriagePolicy<'a>,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct TenantWatcher {
     sums: RecentSums,
     /// By incident and first minute.
@@ -107,16 +113,8 @@ struct WatchStep<'a, S> {
 impl TenantWatcher {
     /// `bytes_max` limits its recent sums.
     pub fn new(spans_per_minute: u64, bytes_max: usize) -> TenantWatcher {
-        TenantWatcher {
-            sums: RecentSums::new(spans_per_minute <= NAMED_SPANS_PER_MINUTE_MAX, bytes_max),
-            baselines: BTreeMap::new(),
-            refreshed_at: BTreeMap::new(),
-            traffic_reviews: BTreeMap::new(),
-            dismissed: Vec::new(),
-            live: LiveTraffic::default(),
-            compared_at: 0,
-            judged_until: 0,
-        }
+        let sums = RecentSums::new(spans_per_minute <= NAMED_SPANS_PER_MINUTE_MAX, bytes_max);
+        TenantWatcher { sums, ..TenantWatcher::default() }
     }
 
     /// Tells a new watcher in which minutes the tenant's spans arrived in real time under the previous
@@ -139,11 +137,7 @@ impl TenantWatcher {
     ) -> Result<Vec<IncidentUpdate>, S::Error> {
         let known = stored;
         inject_bug!("bug::watcher_forgets", let known = if self.sums.minutes.is_empty() { &[] } else { known });
-        let unchanged = |incident: &Incident| IncidentUpdate {
-            incident: incident.clone(),
-            ..IncidentUpdate::default()
-        };
-        let mut incidents = Vec::from_iter(known.iter().map(unchanged));
+        let mut incidents = Vec::from_iter(known.iter().cloned().map(IncidentUpdate::from));
         self.dismissed.retain(|dismissed| dismissed.still_holds(&minutes));
         self.baselines.retain(|_, baseline| baseline.minutes.end <= minutes.start);
         if minutes.start < self.judged_until {

@@ -10,7 +10,7 @@ use clew_runtime::units::{AutoBytes, ByteSize};
 use serde::{Deserialize, Serialize};
 
 /// The settings of a querier that concern the ruler.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub struct RulerConfig {
     pub multitenancy_enabled: bool,
     pub slo: SloConfig,

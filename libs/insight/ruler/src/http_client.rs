@@ -7,14 +7,16 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use clew_config::Secret;
 use clew_model::TenantId;
-use clew_runtime::Clock;
 use http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
+
+use crate::ruler::Ruler;
 
 /// The header that names the tenant for Mimir and Cortex.
 pub const TENANT_HEADER: &str = "x-scope-orgid";
 
 /// How long a receiver of alerts or notifications may take to respond.
 const TIMEOUT: Duration = Duration::from_secs(10);
+pub(crate) const NO_CLIENT: &str = "this querier cannot send requests yet";
 
 /// Headers that belong to the protocols, and that settings must not replace.
 const RESERVED_HEADERS: [&str; 8] = [
@@ -105,15 +107,32 @@ pub(crate) fn request_headers(
     headers
 }
 
-/// Posts JSON, and waits for the response for a limited time.
-pub(crate) async fn post_json(
-    client: &dyn HttpClient,
-    clock: &Clock,
-    url: &str,
-    mut headers: HeaderMap,
-    body: Bytes,
-) -> Result<HttpResponse, String> {
-    headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/json"));
-    let response = clock.timeout(TIMEOUT, client.post(url, headers, body)).await;
-    response.unwrap_or_else(|| Err("no response".to_owned()))
+impl Ruler {
+    /// Whether the running tasks have a client.
+    pub(crate) fn can_post(&self) -> bool {
+        self.http_client.get().is_some()
+    }
+
+    /// Posts a body, and waits for the response for a limited time.
+    pub(crate) async fn post(
+        &self,
+        url: &str,
+        headers: HeaderMap,
+        body: Bytes,
+        timeout: Duration,
+    ) -> Result<HttpResponse, String> {
+        let client = self.http_client.get().ok_or(NO_CLIENT)?;
+        let response = self.deps.clock.timeout(timeout, client.post(url, headers, body)).await;
+        response.unwrap_or_else(|| Err("no response".to_owned()))
+    }
+
+    pub(crate) async fn post_json(
+        &self,
+        url: &str,
+        mut headers: HeaderMap,
+        body: Bytes,
+    ) -> Result<HttpResponse, String> {
+        headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/json"));
+        self.post(url, headers, body, TIMEOUT).await
+    }
 }

@@ -28,22 +28,6 @@ pub(crate) struct RulerMetrics {
 
 impl RulerMetrics {
     pub(crate) fn new(metrics: &MetricsRegistry) -> RulerMetrics {
-        let remote_write = metrics.counters(
-            "clew_querier_remote_write_requests_total",
-            "Remote write requests, by outcome: sent, failed (retried later), or refused (not retried).",
-            &["result"],
-        );
-        for result in ["sent", "failed", "refused"] {
-            remote_write.with_label_values(&[result]).inc_by(0);
-        }
-        let alertmanager_requests = metrics.counters(
-            "clew_querier_alertmanager_requests_total",
-            "Requests that send alerts to an Alertmanager, by outcome: sent or failed.",
-            &["result"],
-        );
-        for result in ["sent", "failed"] {
-            alertmanager_requests.with_label_values(&[result]).inc_by(0);
-        }
         let webhook_requests = metrics.counters(
             "clew_querier_webhook_requests_total",
             "Requests that notify a webhook of an incident or an SLO, by receiver and outcome: sent or failed.",
@@ -54,33 +38,14 @@ impl RulerMetrics {
                 webhook_requests.with_label_values(&[receiver, result]).inc_by(0);
             }
         }
-        let notification_rounds = metrics.counters(
-            "clew_querier_notification_rounds_total",
-            "Rounds in which the incidents were read for notifications, by outcome: done or failed.",
-            &["result"],
-        );
-        for result in ["done", "failed"] {
-            notification_rounds.with_label_values(&[result]).inc_by(0);
-        }
-        let slo_evaluations = metrics.counters(
-            "clew_querier_slo_evaluations_total",
-            "Evaluations of all SLOs for alerts, by outcome. Only one querier in a cluster evaluates them.",
-            &["result"],
-        );
-        for result in ["done", "failed"] {
-            slo_evaluations.with_label_values(&[result]).inc_by(0);
-        }
-        let slo_records = metrics.counters(
-            "clew_querier_slo_records_total",
-            "Updates of the stored counts of SLOs that filter by attributes: stored or failed.",
-            &["result"],
-        );
-        for result in ["stored", "failed"] {
-            slo_records.with_label_values(&[result]).inc_by(0);
-        }
         RulerMetrics {
             watch: WatchMetrics::new(metrics),
-            remote_write,
+            remote_write: outcome_counters(
+                metrics,
+                "clew_querier_remote_write_requests_total",
+                "Remote write requests, by outcome: sent, failed (retried later), or refused (not retried).",
+                &["sent", "failed", "refused"],
+            ),
             remote_write_lag: metrics.gauge(
                 "clew_querier_remote_write_lag_seconds",
                 "How long the next minute of remote write is overdue, in seconds.",
@@ -94,15 +59,49 @@ impl RulerMetrics {
                 "Minutes in which remote write had no memory for some series, by tenant.",
                 &["tenant"],
             ),
-            alertmanager_requests,
+            alertmanager_requests: outcome_counters(
+                metrics,
+                "clew_querier_alertmanager_requests_total",
+                "Requests that send alerts to an Alertmanager, by outcome: sent or failed.",
+                &["sent", "failed"],
+            ),
             webhook_requests,
-            notification_rounds,
+            notification_rounds: outcome_counters(
+                metrics,
+                "clew_querier_notification_rounds_total",
+                "Rounds in which the incidents were read for notifications, by outcome: done or failed.",
+                &["done", "failed"],
+            ),
             slo_errors: metrics.gauge(
                 "clew_querier_slo_errors",
                 "Errors in the files of SLOs. GET /api/slos and the log name them.",
             ),
-            slo_evaluations,
-            slo_records,
+            slo_evaluations: outcome_counters(
+                metrics,
+                "clew_querier_slo_evaluations_total",
+                "Evaluations of all SLOs for alerts, by outcome. Only one querier in a cluster evaluates them.",
+                &["done", "failed"],
+            ),
+            slo_records: outcome_counters(
+                metrics,
+                "clew_querier_slo_records_total",
+                "Updates of the stored counts of SLOs that filter by attributes: stored or failed.",
+                &["stored", "failed"],
+            ),
         }
     }
+}
+
+/// Counters by the label `result`. Each is there from the start, so that its first increase shows.
+pub(crate) fn outcome_counters(
+    metrics: &MetricsRegistry,
+    name: &str,
+    help: &str,
+    results: &[&str],
+) -> IntCounterVec {
+    let counters = metrics.counters(name, help, &["result"]);
+    for result in results {
+        counters.with_label_values(&[*result]).inc_by(0);
+    }
+    counters
 }

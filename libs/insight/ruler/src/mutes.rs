@@ -33,6 +33,15 @@ impl MuteConfig {
 }
 
 impl IncidentsConfig {
+    /// The valid rules of the settings that name the tenant or, unless `named_only`, name none.
+    pub(crate) fn mute_rules(&self, tenant: &TenantId, named_only: bool) -> Vec<MuteRule> {
+        let applies = |mute: &MuteConfig| {
+            mute.tenant.as_deref().map_or(!named_only, |name| name == tenant.as_str())
+        };
+        let own = self.mutes.iter().enumerate().filter(|(_, mute)| applies(mute));
+        own.filter_map(|(position, mute)| mute.to_rule(position).ok()).collect()
+    }
+
     /// Names the rules that mute nothing because a field of their filter has no value: those that
     /// apply to `tenant`, or all of them.
     pub fn mute_warnings(&self, tenant: Option<&TenantId>) -> Vec<String> {
@@ -64,10 +73,7 @@ impl Ruler {
 
     /// The `stored` rules of a tenant, and its configured ones.
     pub(crate) fn decode_mutes(&self, tenant: &TenantId, stored: &[String]) -> Vec<MuteRule> {
-        let configured = self.config.incidents.mutes.iter().enumerate();
-        let configured = configured
-            .filter(|(_, of)| of.tenant.as_deref().is_none_or(|name| name == tenant.as_str()))
-            .filter_map(|(position, of)| of.to_rule(position).ok());
+        let configured = self.config.incidents.mute_rules(tenant, false);
         let stored = stored.iter().filter_map(|document| serde_json::from_str(document).ok());
         let now = self.deps.clock.now_unix();
         stored.chain(configured).filter(|rule: &MuteRule| now < rule.expires_at()).collect()

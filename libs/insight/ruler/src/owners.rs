@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::time::Duration;
 
-use clew_analysis::TenantReader;
 use clew_analysis::owners::find_owners;
 use clew_model::TenantId;
 use clew_model::time::HOUR_MINUTES;
@@ -41,8 +40,7 @@ struct CachedOwner {
 impl Ruler {
     /// The last 24 hours, including this minute.
     pub(crate) fn last_day(&self) -> Range<Minute> {
-        let end = self.deps.clock.now_unix().as_seconds() / 60 + 1;
-        let end = Minute::try_from(end).unwrap_or(Minute::MAX);
+        let end = self.next_minute();
         end.saturating_sub(24 * HOUR_MINUTES)..end
     }
 
@@ -57,7 +55,7 @@ impl Ruler {
         if attribute.is_empty() || services.is_empty() {
             return Ok(BTreeMap::new());
         }
-        let reader = TenantReader::new(&self.coordinator, std::slice::from_ref(tenant));
+        let reader = self.reader(tenant);
         Box::pin(find_owners(reader, attribute, services, minutes)).await
     }
 
@@ -72,7 +70,7 @@ impl Ruler {
         mut services: BTreeSet<ServiceIdentity>,
         minutes: Range<Minute>,
     ) -> Result<BTreeMap<ServiceIdentity, String>, ServiceError> {
-        let end = self.last_day().end;
+        let end = self.next_minute();
         if minutes.end.saturating_add(PRESENT_MINUTES) < end || minutes.start >= end {
             return self.read_owners(tenant, services, minutes).await;
         }

@@ -42,7 +42,6 @@ use parking_lot::Mutex;
 use self::batch::WriteBatch;
 use self::receiver::{RemoteWriteClient, WriteOutcome};
 use self::source::MetricsSource;
-use crate::http_client::HttpClient;
 use crate::ruler::Ruler;
 
 /// A querier that does not renew its lease for this long loses it.
@@ -70,13 +69,11 @@ const CONFLICT_ADVICE: &str = ", because another sender writes the same series: 
 type SenderStats = Mutex<BTreeMap<TenantId, (u64, usize)>>;
 
 /// Sends metrics until `stop`, if there is a receiver.
-pub(crate) async fn run(
-    ruler: &Arc<Ruler>,
-    http_client: Option<Arc<dyn HttpClient>>,
-    stop: &StopToken,
-) {
+pub(crate) async fn run(ruler: &Arc<Ruler>, stop: &StopToken) {
     let config = &ruler.config.remote_write;
-    let Some(http_client) = http_client.filter(|_| !config.url.is_empty()) else { return };
+    if !ruler.can_post() || config.url.is_empty() {
+        return;
+    }
     let tenants: BTreeSet<TenantId> = match ruler.config.multitenancy_enabled {
         false => BTreeSet::from([TenantId::single()]),
         // The names were validated with the settings.
@@ -93,7 +90,7 @@ pub(crate) async fn run(
         }
         let sender = RemoteWriter {
             ruler: Arc::clone(ruler),
-            receiver: RemoteWriteClient::new(ruler, &http_client, &tenant),
+            receiver: RemoteWriteClient::new(ruler, &tenant),
             lease: ruler.coordinator.lease(
                 &format!("remote-write/{tenant}"),
                 LEASE_DURATION,

@@ -3,6 +3,7 @@
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use clew_analysis::TenantReader;
 use clew_coordinator::{QueryCoordinator, ReadFreshness};
 use clew_model::TenantId;
 use clew_runtime::Deps;
@@ -25,7 +26,7 @@ pub struct Ruler {
     pub(crate) metrics: RulerMetrics,
     pub(crate) slos: SloState,
     pub(crate) owners: OwnerCache,
-    /// The client of the running tasks, for test notifications.
+    /// Set when the tasks start, if they may send requests.
     pub(crate) http_client: OnceLock<Arc<dyn HttpClient>>,
 }
 
@@ -41,6 +42,10 @@ impl Ruler {
             owners: OwnerCache::default(),
             http_client: OnceLock::new(),
         }
+    }
+
+    pub(crate) fn reader<'a>(&'a self, tenant: &'a TenantId) -> TenantReader<'a> {
+        TenantReader::new(&self.coordinator, std::slice::from_ref(tenant))
     }
 
     /// Runs a query of a periodic task, within the memory for reads.

@@ -19,7 +19,6 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use clew_analysis::TenantReader;
 use clew_analysis::services::DetectedSampler;
 use clew_coordinator::MissingSources;
 use clew_coordinator::queries::promql::SloProvider;
@@ -154,7 +153,7 @@ impl Ruler {
         for status in &mut statuses {
             status.weighting = TailWeighting::Unknown;
         }
-        let reader = TenantReader::new(&self.coordinator, std::slice::from_ref(tenant));
+        let reader = self.reader(tenant);
         let end = self.next_minute();
         let minutes = end - 1..end;
         let Some(sampler) = DetectedSampler::find(reader, minutes).await? else {
@@ -229,7 +228,7 @@ impl Ruler {
 
     /// The minute at which histories end. They include the current minute, so that an incident is
     /// noticed as soon as possible.
-    fn next_minute(&self) -> Minute {
+    pub(crate) fn next_minute(&self) -> Minute {
         Minute::try_from(self.deps.clock.now_unix().as_seconds() / 60 + 1).unwrap_or(Minute::MAX)
     }
 

@@ -19,18 +19,15 @@ impl Ruler {
         client: Option<Arc<dyn HttpClient>>,
         stop: &'a StopToken,
     ) -> BoxFuture<'a, ()> {
-        if let Some(client) = &client {
-            self.http_client.get_or_init(|| Arc::clone(client));
+        if let Some(client) = client {
+            self.http_client.get_or_init(|| client);
         }
         Box::pin(async move {
-            let remote_write = remote_write::run(self, client.clone(), stop);
-            let notifications = Box::pin(notify::incidents::run(self, client.clone(), stop));
-            let watcher = Box::pin(watcher::run(self, stop));
             futures::join!(
-                watcher,
-                notifications,
-                remote_write,
-                alerts::run(self, client, stop),
+                Box::pin(watcher::run(self, stop)),
+                Box::pin(notify::incidents::run(self, stop)),
+                remote_write::run(self, stop),
+                alerts::run(self, stop),
                 recorder::run(self, stop)
             );
         })

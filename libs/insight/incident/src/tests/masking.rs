@@ -129,12 +129,7 @@ fn an_owner_accepts_only_their_own_faults() {
     let [incident] = &watched.run_until(30).incidents()[..] else {
         panic!("{:?}", watched.summary())
     };
-    let told = |is_own: bool| {
-        let takes = |alert: &FaultAlert| (alert.service == lead) == is_own;
-        Vec::from_iter(
-            incident.undelivered_notifications(delivered, takes).iter().map(|of| of.kind),
-        )
-    };
+    let told = |is_own| told(incident, delivered, |alert| (alert.service == lead) == is_own);
     assert_eq!((told(true), told(false)), (vec![Ended], vec![]));
     assert_eq!(incident.open_owners().len(), 2);
 }

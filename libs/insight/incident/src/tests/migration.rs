@@ -30,9 +30,7 @@ fn an_open_incident_carries_on_and_nobody_is_told_again() {
         watched.run_until(15).fail_over();
         watched.records.values_mut().for_each(|incident| *incident = as_released(incident));
         let [incident] = &watched.run_until(45).incidents()[..] else { panic!("{effect:?}") };
-        let told = Vec::from_iter(
-            incident.undelivered_notifications(1, |_| true).iter().map(|of| of.kind),
-        );
+        let told = told(incident, 1, |_| true);
         assert_eq!(
             (incident.end, incident.severity, told),
             (Some(START + 30), Page, vec![Ended]),

@@ -4,16 +4,8 @@ use super::*;
 
 const BACKUP: FaultEffect = SlowerByMs(600.0);
 
-/// One service that has these effects in these minutes of consecutive days, and is watched on the last.
 fn with_days(days: &[(FaultEffect, Range<Minute>)]) -> WatchedSystem {
-    let faults = days
-        .iter()
-        .zip(0..)
-        .map(|((effect, of), day)| (0..1, *effect, day * DAY + of.start..day * DAY + of.end));
-    let mut watched = WatchedSystem::new(1, &Vec::from_iter(faults));
-    watched.system.now += DAY * Minute::try_from(days.len() - 1).unwrap();
-    watched.system.visits = 40.0;
-    watched
+    WatchedSystem::with_days(days, 40.0)
 }
 
 fn pages(days: &[(FaultEffect, Range<Minute>)]) -> Vec<Minute> {
@@ -38,12 +30,7 @@ fn the_cause_of_a_routine_is_expected_so_home_leaves_it_out() {
     let mut watched = with_days(&[(BACKUP, 10..50), (BACKUP, 10..50)]);
     watched.run_until(DAY + 30);
     let query = clew_diagnose::DiagnosisQuery::new(START + DAY..START + DAY + 30);
-    let diagnosing = watched.system.diagnose(query);
-    let Poll::Ready(Ok((diagnosis, _))) =
-        pin!(diagnosing).poll(&mut Context::from_waker(Waker::noop()))
-    else {
-        panic!("the simulated system never waits");
-    };
+    let (diagnosis, _) = finish(watched.system.diagnose(query));
     let is_expected = |routines: &RoutineLog| {
         TriagePolicy::default().expects(&diagnosis.causes[0], &[], routines, watched.system.now())
     };
@@ -100,14 +87,9 @@ fn an_accepted_change_is_not_found_again_by_comparing_with_yesterday() {
 
 #[test]
 fn less_traffic_is_a_ticket_and_none_is_a_page() {
-    let mut watched = WatchedSystem::new(4, &[(3..4, Gone, 40..60)]);
+    let faults = [(3..4, Gone, 40..60), (3..4, FaultEffect::Thinned(0.25), 10..90)];
+    let mut watched = WatchedSystem::new(4, &faults);
     watched.system.visits = 300.0;
-    watched.system.faults.push(InjectedFault {
-        services: 3..4,
-        effect: FaultEffect::Thinned(0.25),
-        minutes: START + 10..START + 90,
-        environment: 0,
-    });
     assert_eq!(watched.run_until(40).summary(), ["service-3 10.."]);
     assert!(matches!(watched.run_until(50).page_minutes()[..], [43..=44]));
 }

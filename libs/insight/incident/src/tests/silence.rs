@@ -22,14 +22,7 @@ fn environments_that_fall_silent_together_are_one_incident() {
 
 /// A system that is silent in these minutes after each of some midnights, and is watched on the last day.
 fn with_nights(nights: &[Range<Minute>]) -> WatchedSystem {
-    let nights = nights
-        .iter()
-        .zip(0..)
-        .map(|(of, day)| (0..1, Gone, day * DAY + of.start..day * DAY + of.end));
-    let mut watched = WatchedSystem::new(1, &Vec::from_iter(nights));
-    watched.system.now += DAY * Minute::try_from(watched.system.faults.len() - 1).unwrap();
-    watched.system.visits = 30.0;
-    watched
+    WatchedSystem::with_days(&Vec::from_iter(nights.iter().map(|of| (Gone, of.clone()))), 30.0)
 }
 
 #[test]

@@ -14,6 +14,7 @@ use clew_diagnose::{
     diagnose,
 };
 use clew_model::UnixNanos;
+use clew_model::hash::{GOLDEN_GAMMA, splitmix64};
 use clew_rollup::{
     CallSide, ConnectionType, Dimensions, Minute, OVERFLOW_NAME, RequestClass, RequestKind, Rollup,
     RollupSelection, RollupSeries, SeriesDetail, SeriesStats, ServiceIdentity, ServiceSet,
@@ -39,10 +40,9 @@ impl TestRng {
     }
 
     fn uniform(&mut self) -> f64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let bits = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        let bits = (bits ^ (bits >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        ((bits ^ (bits >> 31)) >> 11) as f64 / (1_u64 << 53) as f64
+        let bits = splitmix64(self.0);
+        self.0 = self.0.wrapping_add(GOLDEN_GAMMA);
+        (bits >> 11) as f64 / (1_u64 << 53) as f64
     }
 
     fn log_normal(&mut self, sigma: f64) -> f64 {
@@ -258,63 +258,28 @@ impl ServiceStats {
         if self.own.count == 0 {
             return;
         }
-        let class = || RequestClass {
+        let class = RequestClass {
             service: gateway.clone(),
             operation: "GET /".into(),
             kind: RequestKind::User,
         };
         let mut add = |series, stats| rollup.stats_mut(minute, &series).merge(stats);
-        add(
-            RollupSeries::Request { class: class(), dimensions: Dimensions::default() },
-            &self.whole,
-        );
+        let dimensions = Dimensions::default();
+        add(RollupSeries::Request { class: class.clone(), dimensions }, &self.whole);
+        let [own, network, query] = [&self.own, &self.network, &self.database];
         for (client, server, connection, [own, gap, call]) in [
-            (
-                &gateway,
-                &service,
-                ConnectionType::Direct,
-                [&self.network, &self.network, &self.whole],
-            ),
-            (
-                &service,
-                &database,
-                ConnectionType::Database,
-                [&self.own, &self.database, &self.database],
-            ),
+            (&gateway, &service, ConnectionType::Direct, [network, network, &self.whole]),
+            (&service, &database, ConnectionType::Database, [own, query, query]),
         ] {
-            let (client, server) = (|| client.clone(), || server.clone());
-            let (operation, dimensions) = (|| OVERFLOW_NAME.into(), Dimensions::default);
-            add(
-                RollupSeries::Own {
-                    class: class(),
-                    service: client(),
-                    operation: operation(),
-                    dimensions: dimensions(),
-                },
-                own,
-            );
-            add(
-                RollupSeries::Gap {
-                    class: class(),
-                    client: client(),
-                    server: server(),
-                    operation: operation(),
-                    dimensions: dimensions(),
-                },
-                gap,
-            );
+            let ends = || (client.clone(), server.clone());
+            let unnamed = || (class.clone(), OVERFLOW_NAME.into(), Dimensions::default());
+            let (service, (class, operation, dimensions)) = (client.clone(), unnamed());
+            add(RollupSeries::Own { class, service, operation, dimensions }, own);
+            let ((client, server), (class, operation, dimensions)) = (ends(), unnamed());
+            add(RollupSeries::Gap { class, client, server, operation, dimensions }, gap);
             for side in [CallSide::Client, CallSide::Server] {
-                let detail = SeriesDetail::default();
-                add(
-                    RollupSeries::Call {
-                        client: client(),
-                        server: server(),
-                        connection,
-                        side,
-                        detail,
-                    },
-                    call,
-                );
+                let ((client, server), detail) = (ends(), SeriesDetail::default());
+                add(RollupSeries::Call { client, server, connection, side, detail }, call);
             }
         }
     }

@@ -14,15 +14,6 @@ impl WatchedSystem {
         self.mutes.push(rule);
         self
     }
-
-    /// The events of the first incident of which a new receiver would be told.
-    fn told(&self) -> Vec<IncidentEventKind> {
-        self.incidents()[0]
-            .undelivered_notifications(0, |_| true)
-            .iter()
-            .map(|of| of.kind)
-            .collect()
-    }
 }
 
 #[test]
@@ -84,11 +75,11 @@ fn after_a_maintenance_only_a_fault_that_goes_on_is_news() {
     for (end, expected) in [(20, vec![]), (30, vec![Unmuted, Ended])] {
         let mut watched = WatchedSystem::new(4, &[(1..2, Failing(0.5), 5..end)]);
         watched.mute(json!({"filter": {"environment": "production"}, "duration": "20m"}));
-        assert_eq!(watched.run_until(50).told(), expected);
+        assert_eq!(told(&watched.run_until(50).incidents()[0], 0, |_| true), expected);
     }
     let mut watched = WatchedSystem::new(4, &[(1..2, Failing(0.5), 5..20)]);
     watched.mute(json!({"filter": {"service": "service-2"}, "duration": "1h"}));
-    assert_eq!(watched.run_until(50).told(), [Opened, Ended]);
+    assert_eq!(told(&watched.run_until(50).incidents()[0], 0, |_| true), [Opened, Ended]);
 }
 
 #[test]
@@ -142,10 +133,6 @@ fn only_who_was_told_of_a_fault_is_told_of_its_end() {
     let mut watched = WatchedSystem::new(4, &[(1..2, Failing(0.5), 2..20)]);
     watched.run_until(10).mute(json!({"filter": {"service": "service-1"}, "duration": "1h"}));
     let incident = watched.run_until(30).incidents().remove(0);
-    let told = |delivered| {
-        Vec::from_iter(
-            incident.undelivered_notifications(delivered, |_| true).iter().map(|of| of.kind),
-        )
-    };
+    let told = |delivered| told(&incident, delivered, |_| true);
     assert_eq!((told(1), told(0)), (vec![Ended], vec![]));
 }

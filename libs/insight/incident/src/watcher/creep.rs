@@ -51,7 +51,7 @@ fn sum_requests(sums: &Rollup) -> BTreeMap<&RequestClass, [f64; 3]> {
         if let RollupSeries::Request { class, .. } = series {
             let sums = totals.entry(class).or_default().iter_mut();
             for (sum, amount) in sums.zip([stats.count, stats.nanos, stats.errors]) {
-                *sum += series.weight().unwrap_or(1.0) * amount as f64;
+                *sum += series.multiplier() * amount as f64;
             }
         }
     }

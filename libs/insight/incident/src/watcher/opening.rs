@@ -11,8 +11,8 @@ use clew_diagnose::{
 };
 use clew_rollup::Minute;
 
+use super::WatchStep;
 use super::candidate::{BAD_MINUTES_MIN, FaultCandidate, is_baseline_too_short, is_negligible};
-use super::{IncidentUpdate, WatchStep};
 use crate::fault::{CASCADE_MINUTES, TrackedFault};
 use crate::figure::{FaultFigure, FigureKind};
 use crate::harm::{HarmBudget, is_harmful};
@@ -172,7 +172,7 @@ impl<S: WatchSource> WatchStep<'_, S> {
         else {
             let incident =
                 Incident { is_historical: true, ..Incident::new(self.source.new_id(), fault) };
-            self.incidents.push(IncidentUpdate { incident, ..IncidentUpdate::default() });
+            self.incidents.push(incident.into());
             return Some(self.incidents.len() - 1);
         };
         let incident = &mut self.incidents[at].incident;

@@ -82,10 +82,7 @@ impl TenantEvaluator {
         // A rule may have begun or ended.
         for incident in known.incidents.iter().filter(|incident| incident.is_open()) {
             if updates.iter().all(|update| update.incident.id != incident.id) {
-                updates.push(IncidentUpdate {
-                    incident: incident.clone(),
-                    ..IncidentUpdate::default()
-                });
+                updates.push(incident.clone().into());
             }
         }
         // What may page does not wait for the evidence of others.

@@ -3,6 +3,8 @@
 use clew_runtime::MetricsRegistry;
 use prometheus::{IntCounter, IntCounterVec, IntGauge};
 
+use crate::metrics::outcome_counters;
+
 pub(crate) struct WatchMetrics {
     pub(super) rounds: IntCounter,
     /// By outcome.
@@ -15,14 +17,12 @@ pub(crate) struct WatchMetrics {
 
 impl WatchMetrics {
     pub(crate) fn new(metrics: &MetricsRegistry) -> WatchMetrics {
-        let evaluations = metrics.counters(
+        let evaluations = outcome_counters(
+            metrics,
             "clew_querier_watch_evaluations_total",
             "Times that the new minutes of a tenant were searched for incidents: done or failed. Only one querier in a cluster watches.",
-            &["result"],
+            &["done", "failed"],
         );
-        for result in ["done", "failed"] {
-            evaluations.with_label_values(&[result]).inc_by(0);
-        }
         WatchMetrics {
             rounds: metrics.counter("clew_querier_watch_rounds_total", "Times that this querier has checked for tenants with new spans."),
             evaluations,

@@ -37,8 +37,7 @@ pub(super) struct WatcherReader<'a> {
 
 impl WatcherReader<'_> {
     pub(super) fn reader(&self) -> TenantReader<'_> {
-        TenantReader::new(&self.ruler.coordinator, std::slice::from_ref(self.tenant))
-            .with_sampler(self.sampling)
+        self.ruler.reader(self.tenant).with_sampler(self.sampling)
     }
 
     pub(super) async fn run<T>(

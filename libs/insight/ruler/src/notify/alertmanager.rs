@@ -7,7 +7,6 @@ use futures::future::join_all;
 
 use super::webhook::hide_url;
 use crate::config::ReceiverConfig;
-use crate::http_client::{HttpClient, post_json};
 use crate::ruler::Ruler;
 
 const PATH: &str = "/api/v2/alerts";
@@ -21,20 +20,15 @@ pub(crate) type AlertNotification = (TenantId, Bytes);
 
 pub(crate) struct AlertmanagerClient<'a> {
     ruler: &'a Ruler,
-    http_client: &'a dyn HttpClient,
     receiver: &'a ReceiverConfig,
     /// For each Alertmanager, the number of consecutive rounds in which it failed.
     failures: Vec<u32>,
 }
 
 impl<'a> AlertmanagerClient<'a> {
-    pub(crate) fn new(
-        ruler: &'a Ruler,
-        http_client: &'a dyn HttpClient,
-        receiver: &'a ReceiverConfig,
-    ) -> Self {
+    pub(crate) fn new(ruler: &'a Ruler, receiver: &'a ReceiverConfig) -> Self {
         let failures = vec![0; receiver.alertmanagers.len()];
-        AlertmanagerClient { ruler, http_client, receiver, failures }
+        AlertmanagerClient { ruler, receiver, failures }
     }
 
     /// Sends the notifications and logs failures. Returns whether some Alertmanager has all of
@@ -83,15 +77,13 @@ impl<'a> AlertmanagerClient<'a> {
         address: &str,
         notifications: &[AlertNotification],
     ) -> Result<(), String> {
-        let Ruler { config, deps, metrics, .. } = self.ruler;
+        let Ruler { config, metrics, .. } = self.ruler;
         let url = format!("{}{PATH}", address.trim_end_matches('/').trim_end_matches(PATH));
         let mut result = Ok(());
         for (tenant, body) in notifications {
             let tenant = config.multitenancy_enabled.then_some(tenant);
             let response = match self.receiver.read_headers(&config.version, tenant) {
-                Ok(headers) => {
-                    post_json(self.http_client, &deps.clock, &url, headers, body.clone()).await
-                }
+                Ok(headers) => self.ruler.post_json(&url, headers, body.clone()).await,
                 Err(reason) => Err(reason),
             };
             let is_sent = response.as_ref().is_ok_and(|response| response.status.is_success());

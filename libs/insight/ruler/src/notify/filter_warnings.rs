@@ -3,7 +3,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use clew_analysis::TenantReader;
 use clew_analysis::services::{list_calls, list_services};
 use clew_api::ScopeQuery;
 use clew_api::incidents::AlertSeverity;
@@ -128,7 +127,7 @@ impl Ruler {
         rules
             .retain(|rule| !services.iter().any(|(service, owner)| rule.may_match(service, owner)));
         if !rules.is_empty() {
-            let reader = TenantReader::new(&self.coordinator, std::slice::from_ref(tenant));
+            let reader = self.reader(tenant);
             let all = ServiceScope::ALL;
             for call in Box::pin(list_calls(reader, self.last_day(), None, &all)).await?.value {
                 for (peer, service) in [(&call.server, &call.client), (&call.client, &call.server)]
@@ -198,13 +197,9 @@ impl Ruler {
     /// The configured rules that select services, and are not over.
     fn filtered_mutes(&self, tenant: &TenantId, named_only: bool) -> Vec<MuteRule> {
         let now = self.deps.clock.now_unix().as_seconds();
-        (self.config.incidents.mutes.iter().enumerate())
-            .filter(|(_, of)| {
-                of.tenant.as_deref().map_or(!named_only, |name| name == tenant.as_str())
-            })
-            .filter_map(|(position, of)| of.to_rule(position).ok())
-            .filter(|rule| now < rule.end && rule.filter.selects_services())
-            .collect()
+        let mut rules = self.config.incidents.mute_rules(tenant, named_only);
+        rules.retain(|rule| now < rule.end && rule.filter.selects_services());
+        rules
     }
 
     async fn recent_services(
@@ -212,7 +207,7 @@ impl Ruler {
         tenant: &TenantId,
         with_owners: bool,
     ) -> Result<ServiceOwners, ServiceError> {
-        let reader = TenantReader::new(&self.coordinator, std::slice::from_ref(tenant));
+        let reader = self.reader(tenant);
         let services = Box::pin(list_services(reader, self.last_day())).await?.value;
         let wanted = if with_owners { services.clone() } else { BTreeSet::new() };
         let mut owners = self.owners(tenant, wanted, self.last_day()).await?;

@@ -3,7 +3,6 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::time::Duration;
 
 use clew_api::receivers::ReceiverKind;
@@ -19,7 +18,6 @@ use super::message::{IncidentMessages, load_texts};
 use super::rounds::LeasedRounds;
 use super::webhook::WebhookClient;
 use crate::config::ReceiverConfig;
-use crate::http_client::HttpClient;
 use crate::ruler::Ruler;
 
 const LEASE: &str = "notifications";
@@ -31,28 +29,23 @@ const INTERVAL: Duration = Duration::from_secs(3);
 const RESEND_INTERVAL: Duration = Duration::from_secs(20);
 
 /// Sends notifications until `stop`, if there is a receiver.
-pub(crate) async fn run(ruler: &Ruler, http_client: Option<Arc<dyn HttpClient>>, stop: &StopToken) {
+pub(crate) async fn run(ruler: &Ruler, stop: &StopToken) {
     let config = &ruler.config.incidents;
-    let Some(http_client) = http_client.as_deref().filter(|_| config.enabled) else { return };
     let receivers = config.all_receivers();
-    if receivers.is_empty() {
+    if !config.enabled || !ruler.can_post() || receivers.is_empty() {
         return;
     }
     let (mut webhooks, mut alertmanagers) = (Vec::new(), Vec::new());
     for receiver in &receivers {
-        if receiver.webhook_format().is_some() {
-            let client = WebhookClient::new(ruler, http_client, receiver);
-            webhooks.push(IncidentEventSender {
-                ruler,
-                receiver,
-                client,
-                unstored: BTreeMap::new(),
-            });
+        if receiver.kind() != ReceiverKind::Alertmanager {
+            let client = WebhookClient::new(ruler, receiver);
+            let unstored = BTreeMap::new();
+            webhooks.push(IncidentEventSender { ruler, receiver, client, unstored });
         } else {
             alertmanagers.push(IncidentAlertSender {
                 ruler,
                 receiver,
-                client: AlertmanagerClient::new(ruler, http_client, receiver),
+                client: AlertmanagerClient::new(ruler, receiver),
                 sent: Vec::new(),
                 resend_at: Duration::ZERO,
             });

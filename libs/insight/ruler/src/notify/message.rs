@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use clew_api::receivers::ReceiverKind;
 use clew_api::variant_name;
+use clew_diagnose::encode::time;
 use clew_incident::{FaultAlert, Incident, IncidentEvent, IncidentEventKind, IncidentNotification};
 use clew_model::time::format_rfc3339;
 use clew_model::{TenantId, UnixNanos};
@@ -122,8 +123,8 @@ impl IncidentMessages<'_> {
             "event": variant_name(kind),
             "status": if kind.is_end() { "resolved" } else { "firing" },
             "time": format_rfc3339(UnixNanos::from_seconds(event.at)),
-            "onset": format_rfc3339(start_of(*onset)),
-            "end": end.map(|end| format_rfc3339(start_of(end))),
+            "onset": time(*onset),
+            "end": end.map(time),
             "headline": headline,
             "verdict": verdict,
             "impact": self.impact(),
@@ -223,7 +224,6 @@ impl IncidentMessages<'_> {
     fn impact(self) -> String {
         let Incident { onset, end, requests_hit, endpoints, causes, slos, partial, .. } =
             self.incident;
-        let time = |minute: Minute| format_rfc3339(start_of(minute));
         let period = match end {
             Some(end) => format!("from {} to {}", time(*onset), time(*end)),
             None => format!("since {}", time(*onset)),
@@ -284,25 +284,20 @@ fn start_of(minute: Minute) -> UnixNanos {
 
 #[cfg(test)]
 mod tests {
-    use clew_api::incidents::AlertSeverity::{Page, Ticket};
+    use clew_api::incidents::AlertSeverity::{self, Page, Ticket};
     use clew_incident::{FaultDescription, TrackedFault, TriagePolicy};
 
     use super::*;
     use crate::notify::pagerduty::to_events;
 
-    fn default_config() -> RulerConfig {
-        RulerConfig {
-            multitenancy_enabled: false,
-            slo: Default::default(),
-            incidents: Default::default(),
-            remote_write: Default::default(),
-            version: String::new(),
-        }
+    fn fault((service, severity): (&str, AlertSeverity)) -> TrackedFault {
+        let description = FaultDescription { service: service.to_owned(), ..Default::default() };
+        TrackedFault { description, burns_slo: severity == Page, ..TrackedFault::default() }
     }
 
     #[test]
     fn a_ticket_that_release_0_5_sent_to_pagerduty_is_resolved_once() {
-        let (config, tenant) = (default_config(), TenantId::single());
+        let (config, tenant) = (RulerConfig::default(), TenantId::single());
         // The incident's severity, those of the receiver, and what is stored of the delivery.
         for (severity, severities, sequence, alert_sequence, is_resolved) in [
             (Ticket, vec![], 1, None, true),
@@ -311,12 +306,8 @@ mod tests {
             (Ticket, vec![Page, Ticket], 1, None, false),
             (Page, vec![], 1, None, false),
         ] {
-            let fault = TrackedFault {
-                description: FaultDescription { service: "cart".to_owned(), ..Default::default() },
-                burns_slo: severity == Page,
-                ..TrackedFault::default()
-            };
-            let mut incident = Incident { onset: 8, faults: vec![fault], ..Incident::default() };
+            let faults = vec![fault(("cart", severity))];
+            let mut incident = Incident { onset: 8, faults, ..Incident::default() };
             incident.triage(TriagePolicy::default(), start_of(10));
             let receiver = ReceiverConfig {
                 pagerduty_routing_key_file: "key".to_owned(),
@@ -339,7 +330,7 @@ mod tests {
 
     #[test]
     fn an_alert_keeps_its_labels_and_is_repeated_for_five_minutes_after_its_end() {
-        let config = default_config();
+        let config = RulerConfig::default();
         let mut incident = Incident { onset: 8, ..Incident::default() };
         // The open faults. Then the service and sequence of each alert, and the minutes of its start and end.
         for (minute, open, expected) in [
@@ -353,15 +344,7 @@ mod tests {
             (26, vec![], vec![("mail", 2, 12, 26)]),
             (32, vec![("cart", Page)], vec![("cart", 1, 32, 37)]),
         ] {
-            incident.faults =
-                Vec::from_iter(open.into_iter().map(|(service, severity)| TrackedFault {
-                    description: FaultDescription {
-                        service: service.to_owned(),
-                        ..Default::default()
-                    },
-                    burns_slo: severity == Page,
-                    ..TrackedFault::default()
-                }));
+            incident.faults = Vec::from_iter(open.into_iter().map(fault));
             incident.triage(TriagePolicy::default(), start_of(minute));
             let messages = IncidentMessages {
                 config: &config,
@@ -377,7 +360,6 @@ mod tests {
                     of["endsAt"]
                 ])
             });
-            let time = |minute| format_rfc3339(start_of(minute));
             let expected =
                 expected.into_iter().map(|(service, sequence, start, end): (_, u32, _, _)| {
                     json!([service, sequence.to_string(), time(start), time(end)])

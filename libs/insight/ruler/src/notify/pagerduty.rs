@@ -70,16 +70,12 @@ mod tests {
     #[test]
     fn an_alert_is_triggered_within_the_limits_before_its_predecessor_is_resolved() {
         let mut message = WebhookMessage {
-            key: String::new(),
-            json: Value::Null,
             headline: "é".repeat(2_000),
-            details: String::new(),
             labels: [("service".to_owned(), "cart".to_owned())].into(),
-            link: ("Open", None),
             severity: AlertSeverity::Ticket,
-            is_resolved: false,
             alert_key: "k".repeat(300),
             replaces: Some("old".to_owned()),
+            ..WebhookMessage::default()
         };
         let [trigger, resolve] = <[Value; 2]>::try_from(to_events(&message, "key")).unwrap();
         assert_eq!(trigger["event_action"], "trigger");

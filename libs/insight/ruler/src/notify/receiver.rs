@@ -61,12 +61,7 @@ impl ReceiverConfig {
     }
 
     pub fn kind(&self) -> ReceiverKind {
-        self.webhook_format().unwrap_or(ReceiverKind::Alertmanager)
-    }
-
-    /// `None` for an Alertmanager.
-    pub(crate) fn webhook_format(&self) -> Option<ReceiverKind> {
-        self.secret().map(|(kind, ..)| kind)
+        self.secret().map_or(ReceiverKind::Alertmanager, |(kind, ..)| kind)
     }
 
     /// The URL of a webhook, or the routing key of PagerDuty.

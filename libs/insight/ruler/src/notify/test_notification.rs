@@ -14,6 +14,7 @@ use super::alertmanager::AlertmanagerClient;
 use super::text::ui_link;
 use super::webhook::{WebhookClient, WebhookMessage};
 use crate::config::ReceiverConfig;
+use crate::http_client::NO_CLIENT;
 use crate::ruler::Ruler;
 
 const HEADLINE: &str = "Test notification from Clew";
@@ -47,7 +48,9 @@ impl Ruler {
     }
 
     async fn send_test(&self, tenant: &TenantId, receiver: &ReceiverConfig) -> Result<(), String> {
-        let http_client = self.http_client.get().ok_or("this querier cannot send requests yet")?;
+        if !self.can_post() {
+            return Err(NO_CLIENT.to_owned());
+        }
         let (id, now) = (format!("{:016x}", self.deps.rng.next_u64()), self.deps.clock.now_unix());
         let severity = receiver.severities.iter().copied().max().unwrap_or(AlertSeverity::Page);
         // Without the ID, Alertmanager would take a second test for a repetition of the first.
@@ -63,7 +66,7 @@ impl Ruler {
             let annotations = json!({"summary": HEADLINE, "description": DETAILS});
             let state = AlertState { starts_at: now, resolved_at: None, annotations };
             let body = json!([state.to_json(&labels, "link", now)]).to_string();
-            let client = AlertmanagerClient::new(self, &**http_client, receiver);
+            let client = AlertmanagerClient::new(self, receiver);
             return client.send_once((tenant.clone(), body.into())).await;
         }
         let key = format!("test-{id}");
@@ -90,7 +93,7 @@ impl Ruler {
             alert_key: key.clone(),
             replaces: None,
         };
-        let client = WebhookClient::new(self, &**http_client, receiver);
+        let client = WebhookClient::new(self, receiver);
         client.post_once(message(false)).await?;
         if receiver.kind() == ReceiverKind::PagerDuty {
             let resolved = client.post_once(message(true)).await;

@@ -12,7 +12,6 @@ use super::alert::AlertLabels;
 use super::text::{break_links, escape_slack, neutralize_markup};
 use super::{pagerduty, teams};
 use crate::config::ReceiverConfig;
-use crate::http_client::{HttpClient, post_json};
 use crate::ruler::Ruler;
 
 /// The pause after a failure doubles from the first of these to the second.
@@ -35,6 +34,7 @@ const SECRET_BYTES_MIN: usize = 4;
 const LINE_CHARS_MAX: usize = 600;
 
 /// A message in all formats.
+#[derive(Default)]
 pub(crate) struct WebhookMessage {
     /// The same in every attempt.
     pub(crate) key: String,
@@ -57,15 +57,9 @@ impl WebhookMessage {
     pub(super) fn resolution(alert_key: String) -> WebhookMessage {
         WebhookMessage {
             key: format!("{alert_key}-resolved"),
-            json: Value::Null,
-            headline: String::new(),
-            details: String::new(),
-            labels: AlertLabels::new(),
-            link: ("", None),
-            severity: AlertSeverity::Ticket,
             is_resolved: true,
             alert_key,
-            replaces: None,
+            ..WebhookMessage::default()
         }
     }
 
@@ -100,7 +94,6 @@ impl WebhookMessage {
 
 pub(crate) struct WebhookClient<'a> {
     ruler: &'a Ruler,
-    http_client: &'a dyn HttpClient,
     receiver: &'a ReceiverConfig,
     backoff: Duration,
     /// On the monotonic clock, like `round_end`.
@@ -126,17 +119,13 @@ impl From<String> for DeliveryFailure {
 }
 
 impl<'a> WebhookClient<'a> {
-    pub(crate) fn new(
-        ruler: &'a Ruler,
-        http_client: &'a dyn HttpClient,
-        receiver: &'a ReceiverConfig,
-    ) -> Self {
+    pub(crate) fn new(ruler: &'a Ruler, receiver: &'a ReceiverConfig) -> Self {
         for result in ["sent", "failed"] {
             let labels = [receiver.name.as_str(), result];
             ruler.metrics.webhook_requests.with_label_values(&labels).inc_by(0);
         }
         let [backoff, retry_at, round_end] = [Duration::ZERO; 3];
-        WebhookClient { ruler, http_client, receiver, backoff, retry_at, round_end, failure: None }
+        WebhookClient { ruler, receiver, backoff, retry_at, round_end, failure: None }
     }
 
     /// Returns `false` if the receiver has failed just now.
@@ -181,7 +170,7 @@ impl<'a> WebhookClient<'a> {
     }
 
     async fn try_post(&self, message: WebhookMessage) -> Result<(), DeliveryFailure> {
-        let WebhookClient { ruler, http_client, receiver, .. } = *self;
+        let WebhookClient { ruler, receiver, .. } = *self;
         let mut headers = receiver.read_headers(&ruler.config.version, None)?;
         if let Ok(key) = HeaderValue::try_from(&message.key) {
             headers.insert("idempotency-key", key);
@@ -203,8 +192,7 @@ impl<'a> WebhookClient<'a> {
         let hide = |reason: String| hide_url(reason.replace(secret, "***"), url);
         for body in bodies {
             let body = body.to_string().into();
-            let response = post_json(http_client, &ruler.deps.clock, url, headers.clone(), body);
-            let response = response.await.map_err(hide)?;
+            let response = ruler.post_json(url, headers.clone(), body).await.map_err(hide)?;
             if !response.status.is_success() {
                 let is_pagerduty = receiver.kind() == ReceiverKind::PagerDuty;
                 let is_throttled = is_pagerduty && response.status == StatusCode::TOO_MANY_REQUESTS;

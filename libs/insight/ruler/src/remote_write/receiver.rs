@@ -8,7 +8,7 @@ use clew_model::{ErrorKind, TenantId};
 use clew_runtime::ServiceError;
 use http::{HeaderMap, HeaderValue, header};
 
-use crate::http_client::{HttpClient, request_headers, sensitive_value};
+use crate::http_client::{request_headers, sensitive_value};
 use crate::ruler::Ruler;
 
 /// How long a receiver may take to respond.
@@ -20,7 +20,6 @@ const CONFLICT_MESSAGES: [&str; 3] = ["out of order", "out-of-order", "duplicate
 /// Posts the metrics of a tenant to the remote write receiver.
 pub(super) struct RemoteWriteClient {
     ruler: Arc<Ruler>,
-    http_client: Arc<dyn HttpClient>,
     headers: HeaderMap,
 }
 
@@ -34,11 +33,7 @@ pub(super) enum WriteOutcome {
 }
 
 impl RemoteWriteClient {
-    pub(super) fn new(
-        ruler: &Arc<Ruler>,
-        http_client: &Arc<dyn HttpClient>,
-        tenant: &TenantId,
-    ) -> RemoteWriteClient {
+    pub(super) fn new(ruler: &Arc<Ruler>, tenant: &TenantId) -> RemoteWriteClient {
         let config = &ruler.config.remote_write;
         let tenant = ruler.config.multitenancy_enabled.then_some(tenant);
         let mut headers = request_headers(&config.headers, &ruler.config.version, tenant);
@@ -48,11 +43,7 @@ impl RemoteWriteClient {
         if let Some(value) = sensitive_value(&config.authorization).filter(|own| !own.is_empty()) {
             headers.insert(header::AUTHORIZATION, value);
         }
-        RemoteWriteClient {
-            ruler: Arc::clone(ruler),
-            http_client: Arc::clone(http_client),
-            headers,
-        }
+        RemoteWriteClient { ruler: Arc::clone(ruler), headers }
     }
 
     /// Sends one request.
@@ -73,11 +64,9 @@ impl RemoteWriteClient {
     async fn post(&self, body: Bytes) -> Result<WriteOutcome, ServiceError> {
         let unavailable =
             |reason: String| ServiceError::new(ErrorKind::Unavailable, "receiver", reason);
-        let post =
-            self.http_client.post(&self.ruler.config.remote_write.url, self.headers.clone(), body);
-        let response = self.ruler.deps.clock.timeout(TIMEOUT, post).await;
-        let response = response.unwrap_or_else(|| Err("no response".to_owned()));
-        let response = response.map_err(unavailable)?;
+        let url = &self.ruler.config.remote_write.url;
+        let response =
+            self.ruler.post(url, self.headers.clone(), body, TIMEOUT).await.map_err(unavailable)?;
         if response.status.is_success() {
             return Ok(WriteOutcome::Accepted);
         }

@@ -17,7 +17,6 @@ use super::alert_rules::alert_summary;
 use super::alert_states::AlertStates;
 use super::open_alerts::OpenAlert;
 use crate::config::{IncidentsConfig, ReceiverConfig};
-use crate::http_client::HttpClient;
 use crate::notify::alert::{AlertLabels, AlertState};
 use crate::notify::alertmanager::AlertmanagerClient;
 use crate::notify::receiver::NotificationRoute;
@@ -48,7 +47,7 @@ impl EvaluationGaps {
     }
 }
 
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub(super) struct FiringAlert {
     /// Those that every receiver gets.
     pub(super) labels: AlertLabels,
@@ -70,16 +69,8 @@ impl FiringAlert {
         labels: AlertLabels,
         annotations: Value,
     ) -> FiringAlert {
-        FiringAlert {
-            labels,
-            annotations,
-            severity,
-            service: slo.service.clone(),
-            scope: slo.total.scope(),
-            environments: BTreeSet::new(),
-            owner: None,
-            is_muted: false,
-        }
+        let (service, scope) = (slo.service.clone(), slo.total.scope());
+        FiringAlert { labels, annotations, severity, service, scope, ..FiringAlert::default() }
     }
 
     /// Empty if the SLO is not limited to one.
@@ -227,20 +218,13 @@ impl PostedAlert {
 }
 
 impl<'a> SloAlertSender<'a> {
-    pub(super) fn new(
-        ruler: &'a Ruler,
-        http_client: &'a dyn HttpClient,
-        receiver: &'a ReceiverConfig,
-    ) -> Self {
-        let destination = match receiver.webhook_format() {
-            Some(_) => AlertDestination::Webhook(
-                WebhookClient::new(ruler, http_client, receiver),
-                BTreeMap::new(),
-            ),
-            None => AlertDestination::Alertmanager(
-                AlertmanagerClient::new(ruler, http_client, receiver),
-                AlertmanagerAlerts::default(),
-            ),
+    pub(super) fn new(ruler: &'a Ruler, receiver: &'a ReceiverConfig) -> Self {
+        let destination = match receiver.kind() {
+            ReceiverKind::Alertmanager => {
+                let client = AlertmanagerClient::new(ruler, receiver);
+                AlertDestination::Alertmanager(client, AlertmanagerAlerts::default())
+            }
+            _ => AlertDestination::Webhook(WebhookClient::new(ruler, receiver), BTreeMap::new()),
         };
         SloAlertSender { ruler, receiver, destination, adopts_tickets: false }
     }
@@ -432,16 +416,8 @@ mod tests {
     const NOW: UnixNanos = UnixNanos::from_seconds(60);
 
     fn firing_alert() -> FiringAlert {
-        FiringAlert {
-            labels: AlertLabels::new(),
-            annotations: json!({}),
-            severity: Page,
-            service: "cart".to_owned(),
-            scope: ServiceScope::ALL,
-            environments: BTreeSet::new(),
-            owner: None,
-            is_muted: false,
-        }
+        let (annotations, service) = (json!({}), "cart".to_owned());
+        FiringAlert { annotations, severity: Page, service, ..FiringAlert::default() }
     }
 
     /// Each alert has a severity, an owner, and whether the receiver takes it.

@@ -1,17 +1,15 @@
 //! Evaluates the SLOs periodically, and passes the firing alerts on to their receivers.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 use std::time::Duration;
 
-use clew_analysis::TenantReader;
 use clew_analysis::services::list_services;
 use clew_api::incidents::AlertSeverity;
 use clew_api::slos::describe_budget;
 use clew_api::variant_name;
+use clew_diagnose::encode::time;
 use clew_incident::MuteSubject;
-use clew_model::time::format_rfc3339;
-use clew_model::{TenantId, UnixNanos};
+use clew_model::TenantId;
 use clew_rollup::ServiceIdentity;
 use clew_runtime::{ServiceError, StopToken};
 use clew_slo::{Slo, WINDOWS};
@@ -24,7 +22,6 @@ use super::causes::{BurnCause, BurnCauseCache};
 use super::open_alerts::OpenAlertStore;
 use super::{SloStatus, SloStatuses, TailWeighting};
 use crate::config::{ReceiverConfig, RulerConfig};
-use crate::http_client::HttpClient;
 use crate::notify::alert::{AlertLabels, complete_labels};
 use crate::notify::rounds::LeasedRounds;
 use crate::notify::text::{neutralize_markup, ui_link};
@@ -45,13 +42,15 @@ const MISSING_SPANS_WAIT: Duration = Duration::from_secs(900);
 const TRACES: usize = 5;
 
 /// Evaluates the SLOs until `stop`, if there is a receiver for their alerts.
-pub(crate) async fn run(ruler: &Ruler, http_client: Option<Arc<dyn HttpClient>>, stop: &StopToken) {
+pub(crate) async fn run(ruler: &Ruler, stop: &StopToken) {
     let receivers = ruler.config.incidents.slo_receivers(&ruler.config.slo);
-    let Some(http_client) = http_client.filter(|_| !receivers.is_empty()) else { return };
+    if !ruler.can_post() || receivers.is_empty() {
+        return;
+    }
     let mut alerts = AlertEvaluator {
         ruler,
         receivers: &receivers,
-        senders: receivers.iter().map(|of| SloAlertSender::new(ruler, &*http_client, of)).collect(),
+        senders: receivers.iter().map(|of| SloAlertSender::new(ruler, of)).collect(),
         open_alerts: OpenAlertStore::new(ruler),
         taken_over_at: Duration::ZERO,
         firing: BTreeMap::new(),
@@ -195,24 +194,20 @@ impl AlertEvaluator<'_> {
             }
             let severities =
                 [(AlertSeverity::Page, burning.page), (AlertSeverity::Ticket, burning.ticket)];
+            let labels = |severity| self.labels(tenant, &status.slo, BURN_ALERT, severity);
+            let firing_now = severities.into_iter().filter(|(_, fires)| *fires);
+            let alerts =
+                Vec::from_iter(firing_now.map(|(severity, _)| (severity, labels(severity))));
             if waits && status.weighting == TailWeighting::Unknown {
                 // Weights only make an SLO look better, so its other alerts do end.
                 gaps.tenants.insert(tenant.clone());
-                for (severity, fires) in severities {
-                    let labels = self.labels(tenant, &status.slo, BURN_ALERT, severity);
-                    firing.extend(self.previous_alert(tenant, &labels).filter(|_| fires));
-                }
+                firing.extend(alerts.iter().filter_map(|(_, of)| self.previous_alert(tenant, of)));
                 continue;
             }
             let cause = self.causes.get(self.ruler, tenant, status).await;
             let annotations = annotations(&self.ruler.config, tenant, status, cause);
-            for (severity, fires) in severities {
-                let labels = self.labels(tenant, &status.slo, BURN_ALERT, severity);
-                firing.extend(
-                    fires.then(|| {
-                        FiringAlert::new(&status.slo, severity, labels, annotations.clone())
-                    }),
-                );
+            for (severity, labels) in alerts {
+                firing.push(FiringAlert::new(&status.slo, severity, labels, annotations.clone()));
             }
         }
         if !firing.is_empty() {
@@ -300,7 +295,7 @@ impl AlertEvaluator<'_> {
         tenant: &TenantId,
         firing: &[FiringAlert],
     ) -> Result<BTreeSet<ServiceIdentity>, ServiceError> {
-        let reader = TenantReader::new(&self.ruler.coordinator, std::slice::from_ref(tenant));
+        let reader = self.ruler.reader(tenant);
         let mut services = Box::pin(list_services(reader, self.ruler.last_day())).await?.value;
         services.retain(|service| firing.iter().any(|alert| alert.is_about(service)));
         Ok(services)
@@ -318,7 +313,7 @@ impl AlertEvaluator<'_> {
         if !is_complete {
             return self.previous_alert(tenant, &labels);
         }
-        let since = format_rfc3339(UnixNanos::from_seconds(u64::from(status.absent_since?) * 60));
+        let since = time(status.absent_since?);
         let annotations = json!({"summary": summary, "description": format!("There was no request since {since}.")});
         Some(FiringAlert::new(&status.slo, AlertSeverity::Ticket, labels, annotations))
     }

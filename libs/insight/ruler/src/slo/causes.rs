@@ -70,7 +70,7 @@ impl BurnCauseCache {
         if self.time_left.is_zero() {
             return cause;
         }
-        let reader = TenantReader::new(&ruler.coordinator, std::slice::from_ref(tenant));
+        let reader = ruler.reader(tenant);
         let refresh = ruler.read(tenant, Box::pin(cause.refresh(reader, slo, *weighting)));
         let outcome = clock.timeout(self.time_left, refresh).await;
         let failure = outcome.map_or(Some("out of time".to_owned()), |of| Some(of.err()?.message));
