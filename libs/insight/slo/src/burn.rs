@@ -95,47 +95,23 @@ impl BudgetState {
 
 #[cfg(test)]
 mod tests {
-    use clew_rollup::{Rollup, RollupSeries, SeriesDetail, ServiceIdentity};
-    use serde_json::json;
 
     use super::*;
-    use crate::history::RollupBySeries;
-
-    fn slo() -> Slo {
-        let document = json!({"slos": [{"name": "a", "service": "shop", "target": 99.9}]});
-        crate::read(&[document]).unwrap().remove(0)
-    }
+    use crate::history::tests::{slo, update_history};
 
     /// A day with 60 requests per minute. In the last `minutes`, `bad_filter` of them fail.
     fn state(bad: u64, minutes: u32, slo: &Slo) -> BudgetState {
         // The end of a day, so that every window ends with whole steps.
         let until = 1_000 * 1_440;
+        let requests = |minute| (minute, (60, if until - minute <= minutes { bad } else { 0 }));
         let mut history = SloHistory::default();
-        for part in history.advance(slo, until) {
-            let mut rollup = Rollup::default();
-            for minute in part.start.max(until - 1_440)..part.end {
-                let failed = if until - minute <= minutes { bad } else { 0 };
-                for (status, count) in [(0, 60 - failed), (2, failed)] {
-                    let service = ServiceIdentity::named("shop");
-                    let series = RollupSeries::Operation {
-                        service,
-                        name: "x".into(),
-                        kind: 2,
-                        status,
-                        detail: SeriesDetail::default(),
-                    };
-                    let stats = rollup.stats_mut(minute - minute % part.step, &series);
-                    (0..count).for_each(|_| stats.count(1_000, status == 2, 0));
-                }
-            }
-            history.count(&slo.indicator(), &part, &RollupBySeries::from_rollup(&rollup));
-        }
+        update_history(&mut history, &(until - 1_440..until).map(requests).collect(), until);
         BudgetState::from_history(slo, &history)
     }
 
     #[test]
     fn budgets_burn() {
-        let slo = slo();
+        let slo = slo(99.9);
         let calm = state(0, 0, &slo);
         assert_eq!((calm.budget_left, calm.burning.page, calm.burning.ticket), (1.0, false, false));
         assert_eq!(calm.window_counts, RequestCounts { good: 86_400, total: 86_400 });

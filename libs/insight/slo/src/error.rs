@@ -1,7 +1,5 @@
 //! Why a document cannot be used.
 
-use clew_model::ErrorKind;
-
 /// A part of a document that cannot be used.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{location}: {message}")]
@@ -15,9 +13,5 @@ pub struct SloError {
 impl SloError {
     pub(crate) fn new(location: impl Into<String>, message: impl Into<String>) -> SloError {
         SloError { location: location.into(), message: message.into() }
-    }
-
-    pub const fn kind(&self) -> ErrorKind {
-        ErrorKind::Invalid
     }
 }

@@ -259,17 +259,17 @@ fn divide(range: Range<Minute>, step: u32, parts: &mut Vec<MinuteRange>) {
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use clew_rollup::{RollupSeries, SeriesDetail, ServiceIdentity};
     use serde_json::json;
 
     use super::*;
 
     /// The number of requests in each minute, and how many of them fail.
-    type Traffic = BTreeMap<Minute, (u64, u64)>;
+    pub(crate) type Traffic = BTreeMap<Minute, (u64, u64)>;
 
-    fn slo() -> Slo {
-        let document = json!({"slos": [{"name": "a", "service": "shop", "target": 99}]});
+    pub(crate) fn slo(target: f64) -> Slo {
+        let document = json!({"slos": [{"name": "a", "service": "shop", "target": target}]});
         crate::read(&[document]).unwrap().remove(0)
     }
 
@@ -293,19 +293,16 @@ mod tests {
         rollup
     }
 
-    fn update_history(
+    pub(crate) fn update_history(
         history: &mut SloHistory,
         traffic: &Traffic,
         until: Minute,
     ) -> Vec<MinuteRange> {
-        let slo = slo();
+        let slo = slo(99.0);
         let parts = history.advance(&slo, until);
         for part in &parts {
-            history.count(
-                &slo.indicator(),
-                part,
-                &RollupBySeries::from_rollup(&rollup(traffic, part)),
-            );
+            let rollup = rollup(traffic, part);
+            history.count(&slo.indicator(), part, &RollupBySeries::from_rollup(&rollup));
         }
         parts
     }

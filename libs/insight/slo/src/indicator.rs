@@ -25,8 +25,8 @@ pub struct RollupIndicator {
 impl RollupIndicator {
     pub(crate) fn new(total: &RequestFilter, good: &RequestFilter) -> RollupIndicator {
         RollupIndicator {
-            total: total.to_rollup_filter(),
-            good: total.intersection(good),
+            total: RollupFilter::new(&total.expr),
+            good: RollupFilter::new(&FieldExpr::And(vec![total.expr.clone(), good.expr.clone()])),
             thresholds: [good.thresholds(), total.thresholds()].concat(),
         }
     }

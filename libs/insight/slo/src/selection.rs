@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use clew_rollup::{RollupFilter, ServiceScope, id_pattern};
+use clew_rollup::{ServiceScope, id_pattern};
 use clew_traceql::conditions::{
     ENTRY_SPANS, NAMESPACE_FIELD, any_of, environment_fields, equals, service_equals,
 };
@@ -33,15 +33,6 @@ impl RequestFilter {
             return Err("use a single filter in braces, such as { kind = server }".to_owned());
         };
         Ok(RequestFilter { text: query.to_string(), expr: expr.clone() })
-    }
-
-    /// The filter for the spans that both select.
-    pub(crate) fn intersection(&self, other: &RequestFilter) -> RollupFilter {
-        RollupFilter::new(&FieldExpr::And(vec![self.expr.clone(), other.expr.clone()]))
-    }
-
-    pub(crate) fn to_rollup_filter(&self) -> RollupFilter {
-        RollupFilter::new(&self.expr)
     }
 
     /// For each comparison of the duration with a constant, the longest duration on the fast side
