@@ -28,7 +28,7 @@ use clew_runtime::Deps;
 use clew_traceql::eval::SpanFilter;
 use clew_traceql::parse;
 use clew_traceql::plan::{FieldCondition, Prefilter};
-use clew_workload::{DataSet, GENERATOR_VERSION, TraceWave};
+use clew_workload::{DataSet, TraceWave};
 use criterion::{BatchSize, Criterion, Throughput, criterion_group, criterion_main};
 use prost::Message as _;
 
@@ -58,19 +58,7 @@ struct Workload {
 
 impl Workload {
     fn new() -> Workload {
-        let data_set = DataSet {
-            generator: GENERATOR_VERSION,
-            seed: 42,
-            base_unix_nanos: 1_750_000_000_000_000_000,
-            interval_nanos: 12_000_000,
-            services: 20,
-            concurrent_traces: 64,
-            traces: TRACES,
-            tenants: 1,
-            faults: Vec::new(),
-            long_texts: false,
-            production: None,
-        };
+        let data_set = DataSet::reference(TRACES);
         let topology = data_set.topology();
         let (mut requests, mut spans) = (Vec::new(), 0);
         for number in 0..data_set.waves() {

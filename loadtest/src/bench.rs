@@ -14,17 +14,15 @@ mod scrape;
 mod table;
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use clew_runtime::Deps;
-use clew_workload::{DataSet, GENERATOR_VERSION};
+use clew_workload::DataSet;
 
 pub use self::clickhouse::{ClickHouseReport, run_clickhouse};
 pub use self::compare::compare;
 pub use self::report::{BenchReport, Measurement, QueryMeasurement};
 use self::results::{FlushedResults, UnflushedResults};
-pub use self::table::to_table;
 use crate::check::{Mismatches, SearchOrder};
 use crate::error::LoadtestError;
 use crate::local_server::{LocalServer, ServerSetup};
@@ -36,11 +34,6 @@ use crate::verify::{GroundTruth, VerifyOptions};
 
 /// The number of traces that the goals apply to: about a million spans.
 pub const REFERENCE_TRACES: u64 = 50_000;
-/// Timestamps are fixed, so that every run sends the same bytes.
-const BASE_UNIX_NANOS: u64 = 1_750_000_000_000_000_000;
-const INTERVAL_NANOS: u64 = 12_000_000;
-/// Requests in flight.
-const SENDERS: usize = 16;
 /// Reads per second while fresh data is sent.
 const READS_PER_SECOND: f64 = 20.0;
 
@@ -88,20 +81,9 @@ pub async fn run(
     Ok(report::assemble(&options.label, &bench.data_set, flushed, fresh))
 }
 
+/// Timestamps are fixed, so that every run sends the same bytes.
 fn build_data_set(options: &BenchOptions) -> DataSet {
-    DataSet {
-        generator: GENERATOR_VERSION,
-        seed: 42,
-        base_unix_nanos: BASE_UNIX_NANOS,
-        interval_nanos: INTERVAL_NANOS,
-        services: 20,
-        concurrent_traces: 64,
-        traces: options.traces,
-        tenants: 1,
-        faults: Vec::new(),
-        long_texts: options.long_texts,
-        production: None,
-    }
+    DataSet { long_texts: options.long_texts, ..DataSet::reference(options.traces) }
 }
 
 struct BenchRun<'a> {
@@ -212,28 +194,11 @@ impl BenchRun<'_> {
         reads_per_second: f64,
         stats: &Arc<RunStats>,
     ) -> Result<SendOutcome, LoadtestError> {
-        const CONNECTIONS: usize = 4;
-        let otlp = server.otlp(CONNECTIONS, request_options(), self.deps.clock.clone())?;
-        let plan = SendPlan {
-            data_set: self.data_set.clone(),
-            send_limit: SendLimit::Traces,
-            pace,
-            connections: CONNECTIONS,
-            in_flight: SENDERS / CONNECTIONS,
-            make_ahead: true,
-            generators: 2,
-            retry_for: Duration::from_secs(120),
-            reads_per_second,
-            found_within: Duration::from_secs(1),
-            tenant_header: false,
-        };
-        let context = RunContext {
-            otlp,
-            tempo: self.tempo(server)?,
-            process: None,
-            stats: Arc::clone(stats),
-            interrupted: Arc::new(AtomicBool::new(false)),
-        };
+        let plan = SendPlan::new(self.data_set.clone(), SendLimit::Traces);
+        let plan = SendPlan { pace, make_ahead: true, reads_per_second, ..plan };
+        let otlp = server.otlp(plan.connections, request_options())?;
+        let context = RunContext::new(otlp, self.tempo(server)?);
+        let context = RunContext { stats: Arc::clone(stats), ..context };
         crate::send::run(&plan, context, self.deps, |_, _| {}).await
     }
 
@@ -262,10 +227,10 @@ impl BenchRun<'_> {
     }
 
     fn tempo(&self, server: &LocalServer) -> Result<TempoClient, LoadtestError> {
-        TempoClient::new(&server.query_url(), request_options(), self.deps.clock.clone())
+        server.tempo(request_options())
     }
 }
 
 fn request_options() -> RequestOptions {
-    RequestOptions { headers: Vec::new(), timeout: Duration::from_secs(60), tenant_header: false }
+    RequestOptions::new(Duration::from_secs(60))
 }

@@ -1,15 +1,16 @@
 //! The subcommands `bench` and `compare`.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
 use clew_runtime::Deps;
 
 use crate::args::{LocalServerArgs, duration};
-use crate::output::{ProgressLine, file_error, print, write_json};
+use crate::output::{ProgressLine, print, write_json};
 use clew_loadtest::LoadtestError;
-use clew_loadtest::bench::{self, BenchOptions, BenchReport, REFERENCE_TRACES};
+use clew_loadtest::bench::{self, BenchOptions, REFERENCE_TRACES};
+use clew_loadtest::files::read_json;
 use clew_loadtest::queries::RepeatCounts;
 
 #[derive(Debug, Args)]
@@ -73,7 +74,7 @@ pub(crate) async fn bench(args: &BenchArgs, deps: &Deps) -> Result<bool, Loadtes
         (report.to_string(), report.is_clean(), write_json(json, &report))
     } else {
         let report = bench::run(&options, deps, on_progress).await?;
-        (bench::to_table(&report), report.is_clean(), write_json(json, &report))
+        (report.to_string(), report.is_clean(), write_json(json, &report))
     };
     progress.end();
     print(&text)?;
@@ -81,11 +82,6 @@ pub(crate) async fn bench(args: &BenchArgs, deps: &Deps) -> Result<bool, Loadtes
 }
 
 pub(crate) fn compare(args: &CompareArgs) -> Result<bool, LoadtestError> {
-    print(&bench::compare(&load(&args.before)?, &load(&args.after)?)?)?;
+    print(&bench::compare(&read_json(&args.before)?, &read_json(&args.after)?)?)?;
     Ok(true)
-}
-
-fn load(path: &Path) -> Result<BenchReport, LoadtestError> {
-    let text = std::fs::read(path).map_err(|error| file_error(path, &error))?;
-    serde_json::from_slice(&text).map_err(|error| file_error(path, &error))
 }

@@ -4,6 +4,7 @@
 mod by_id;
 mod mismatch;
 mod order;
+pub(crate) mod promql;
 mod search;
 mod series;
 mod tags;

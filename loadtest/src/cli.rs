@@ -6,8 +6,7 @@ use std::time::Duration;
 use clap::{Args, Parser, Subcommand};
 use clew_model::UnixNanos;
 use clew_workload::{
-    DataSet, GENERATOR_VERSION, InjectedFault, ProductionTraffic, QUEUE_WAIT_NANOS_MAX,
-    TRACE_SPANS_MEAN,
+    DataSet, InjectedFault, ProductionTraffic, QUEUE_WAIT_NANOS_MAX, TRACE_SPANS_MEAN,
 };
 
 use crate::args::{CheckArgs, ProfileArgs, ReportArgs, TargetArgs, duration, positive};
@@ -235,17 +234,15 @@ impl WorkloadArgs {
         };
         let base = self.base.unwrap_or_else(|| now.as_seconds().saturating_sub(before));
         let mut data_set = DataSet {
-            generator: GENERATOR_VERSION,
             seed: self.seed,
             base_unix_nanos: UnixNanos::from_seconds(base).0,
             interval_nanos,
             services: self.profile.services(),
             concurrent_traces: self.concurrent_traces,
-            traces,
             tenants: self.tenants.max(1),
             faults: self.faults.clone(),
             long_texts: self.long_texts,
-            production: None,
+            ..DataSet::reference(traces)
         };
         if let Some(size) = self.profile.production()? {
             let (base, rate) =

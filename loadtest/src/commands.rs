@@ -10,7 +10,7 @@ use crate::cli::{LoadtestCli, LoadtestCommand, QueriesArgs, RunArgs, VerifyArgs}
 use crate::output::{ProgressLine, emit_report, print_error};
 use crate::{bench_command, fleet_command, incident_command, trial_commands};
 use clew_loadtest::LoadtestError;
-use clew_loadtest::measure::{ProcessMonitor, RunStats};
+use clew_loadtest::measure::ProcessMonitor;
 use clew_loadtest::queries::{QueryTimer, RepeatCounts, measure};
 use clew_loadtest::report::LoadtestReport;
 use clew_loadtest::send::{RunContext, SendLimit, SendPlan};
@@ -27,7 +27,7 @@ pub(crate) async fn run(cli: LoadtestCli) -> Result<bool, LoadtestError> {
         LoadtestCommand::Queries(args) => run_queries(&args, &deps).await,
         LoadtestCommand::Bench(args) => Box::pin(bench_command::bench(&args, &deps)).await,
         LoadtestCommand::Compare(args) => bench_command::compare(&args),
-        LoadtestCommand::Fleet(args) => fleet_command::run(&args, &deps).await,
+        LoadtestCommand::Fleet(args) => Box::pin(fleet_command::run(&args, &deps)).await,
         LoadtestCommand::Incident(args) => incident_command::run(&args),
         LoadtestCommand::Soak(args) => trial_commands::soak(&args, &deps).await,
         LoadtestCommand::Overload(args) => trial_commands::overload(&args, &deps).await,
@@ -58,22 +58,19 @@ async fn run_send(args: &RunArgs, deps: &Deps) -> Result<bool, LoadtestError> {
         connections: usize::from(args.send.connections),
         in_flight: usize::from(args.send.in_flight),
         make_ahead: args.send.make_ahead,
-        generators: 2,
         retry_for: args.send.retry_for,
         reads_per_second: args.reads(),
         found_within: args.send.found_within,
         tenant_header,
     };
     let process = args.target.pid.map(ProcessMonitor::new);
-    let stats = Arc::new(RunStats::default());
     let mut progress = ProgressLine::new(args.report.quiet);
     let context = RunContext {
-        otlp,
-        tempo: tempo.clone(),
         process: process.as_ref(),
-        stats: Arc::clone(&stats),
         interrupted: listen_for_interrupt(deps),
+        ..RunContext::new(otlp, tempo.clone())
     };
+    let stats = Arc::clone(&context.stats);
     let sent = clew_loadtest::send::run(&plan, context, deps, |point, in_flight| {
         progress.show_interval(point, in_flight, &stats);
     });

@@ -6,13 +6,12 @@ use std::cmp::Reverse;
 use clew_api::PartialNotice;
 use futures::future::try_join_all;
 
+use crate::check::promql::{TotalsByLabels, compare_counts};
 use crate::check::{
     ExpectedSummaryIndex, SearchOrder, compare_names, compare_search, parse_json, sum_all_samples,
 };
 use crate::error::LoadtestError;
 use crate::expect::{ExpectedHit, ExpectedSummary};
-use crate::fleet::promql::TotalsByLabels;
-use crate::production::compare_counts;
 use crate::target::{GrafanaQuery, QueryTransport, SecondsRange, TempoClient, TempoResponse};
 use crate::verify::GroundTruth;
 

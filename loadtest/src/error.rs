@@ -1,6 +1,9 @@
 //! Errors of the load test itself. Wrong responses from the server are not errors, but
 //! [mismatches](crate::check::Mismatch).
 
+use std::fmt::Display;
+use std::path::Path;
+
 use clew_model::ErrorKind;
 
 /// Why a command of the load test could not be carried out.
@@ -35,17 +38,25 @@ pub enum LoadtestError {
 }
 
 impl LoadtestError {
+    pub fn file(path: &Path, reason: impl Display) -> LoadtestError {
+        LoadtestError::File { path: path.display().to_string(), reason: reason.to_string() }
+    }
+
+    pub(crate) fn address(address: &str, reason: impl Display) -> LoadtestError {
+        LoadtestError::Address { address: address.to_owned(), reason: reason.to_string() }
+    }
+
     /// The category of the error, which determines the exit code.
     pub fn kind(&self) -> ErrorKind {
         match self {
             LoadtestError::Setting { .. }
             | LoadtestError::Usage(_)
             | LoadtestError::DataSet(_)
+            | LoadtestError::File { .. }
             | LoadtestError::Address { .. } => ErrorKind::Invalid,
             LoadtestError::NoResponse { .. }
             | LoadtestError::Server(_)
             | LoadtestError::ClickHouse(_) => ErrorKind::Unavailable,
-            LoadtestError::File { .. } => ErrorKind::Invalid,
             LoadtestError::Task(_) => ErrorKind::Internal,
         }
     }

@@ -9,6 +9,6 @@ mod series;
 pub use self::classes::{LIMIT_MAX, QueryClass, TenantQuery, classes};
 pub use self::criterion::TraceCriterion;
 pub use self::filter::{OracleComparison, OracleField, OracleFilter, OraclePattern, SpanInContext};
-pub(crate) use self::filter::{kind_keyword, status_keyword};
+pub(crate) use self::filter::{kind_keyword, quote_traceql, status_keyword};
 pub use self::results::{ExpectedHit, ExpectedResults, ExpectedSummary, ExpectedTags, VALUE_TAGS};
 pub use self::series::{ExpectedDurations, SeriesClass, SeriesFunction, expected_series};

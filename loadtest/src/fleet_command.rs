@@ -10,7 +10,7 @@ use crate::args::{LocalServerArgs, duration, header};
 use crate::output::{ProgressLine, print, write_json};
 use clew_loadtest::LoadtestError;
 use clew_loadtest::fleet::{
-    self, EDGES_PER_SERVICE, FleetLedger, FleetQuery, FleetSpec, StorageStage,
+    self, EDGES_PER_SERVICE, FleetQuery, FleetSpec, FleetTotals, StorageStage,
 };
 use clew_loadtest::target::{Compression, OtlpExporter, Protocol, RequestOptions, TempoClient};
 
@@ -132,11 +132,7 @@ struct FleetTargetArgs {
 
 impl FleetTargetArgs {
     fn request_options(&self) -> RequestOptions {
-        RequestOptions {
-            headers: self.headers.clone(),
-            timeout: self.timeout,
-            tenant_header: false,
-        }
+        RequestOptions { headers: self.headers.clone(), ..RequestOptions::new(self.timeout) }
     }
 
     fn connect(&self, deps: &Deps) -> Result<TempoClient, LoadtestError> {
@@ -163,15 +159,14 @@ pub(crate) async fn run(args: &FleetArgs, deps: &Deps) -> Result<bool, LoadtestE
             let otlp =
                 OtlpExporter::new(otlp_url, Protocol::Grpc, Compression::None, 1, options, clock)?;
             write_json(Some(&target.ledger), &spec)?;
-            let spans =
-                fleet::send(&spec, &otlp, flush.then_some(&client), deps, on_progress).await?;
+            let spans = fleet::send(&spec, &otlp, &client, *flush, deps, on_progress).await?;
             let report = serde_json::json!({ "spec": spec, "spans": spans });
             (format!("{spans} spans were acknowledged\n"), true, write_json(json, &report))
         }
         FleetCommand::Verify { target } => {
             let (spec, client) = (FleetSpec::load(&target.ledger)?, target.connect(deps)?);
-            let ledger = deps.tasks.compute(move || FleetLedger::compute(&spec)).await?;
-            let report = fleet::verify(&ledger, &client, &deps.clock, on_progress).await?;
+            let totals = deps.tasks.compute(move || FleetTotals::compute(&spec)).await?;
+            let report = fleet::verify(&totals, &client, on_progress).await?;
             (report.to_string(), report.is_clean(), write_json(json, &report))
         }
         FleetCommand::Cost { target, queries, repeat } => {

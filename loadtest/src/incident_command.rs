@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use clap::Args;
 use clew_workload::scenario::demo::ShopIncident;
 
-use crate::output::{file_error, print};
-use clew_loadtest::LoadtestError;
+use crate::output::print;
+use clew_loadtest::{LoadtestError, files};
 
 #[derive(Debug, Args)]
 pub(crate) struct IncidentArgs {
@@ -22,8 +22,7 @@ pub(crate) fn run(args: &IncidentArgs) -> Result<bool, LoadtestError> {
         .map_err(|error| LoadtestError::Usage(format!("invalid incident: {error}")))?;
     let traffic = incident.generate().map_err(LoadtestError::Usage)?;
     for (number, request) in traffic.requests.iter().enumerate() {
-        let path = args.directory.join(format!("{number:06}.pb"));
-        std::fs::write(&path, request).map_err(|error| file_error(&path, &error))?;
+        files::write(&args.directory.join(format!("{number:06}.pb")), request)?;
     }
     print(
         &serde_json::json!({ "spans": traffic.spans, "affected": traffic.affected }).to_string(),

@@ -11,6 +11,7 @@ use clew_workload::DataSet;
 use serde::{Deserialize, Serialize};
 
 use crate::error::LoadtestError;
+use crate::files;
 
 /// The largest ledger file that is read, in bytes.
 const FILE_BYTES_MAX: u64 = 256 << 20;
@@ -39,15 +40,11 @@ impl Ledger {
     /// [`LoadtestError::File`] if it is unreadable or invalid, and the errors of
     /// [`DataSet::validate`].
     pub fn load(path: &Path) -> Result<Ledger, LoadtestError> {
-        let file_error =
-            |reason: String| LoadtestError::File { path: path.display().to_string(), reason };
-        let length = std::fs::metadata(path).map_err(|error| file_error(error.to_string()))?.len();
-        if length > FILE_BYTES_MAX {
-            return Err(file_error(format!("larger than {FILE_BYTES_MAX} bytes")));
+        let metadata = std::fs::metadata(path).map_err(|error| LoadtestError::file(path, error))?;
+        if metadata.len() > FILE_BYTES_MAX {
+            return Err(LoadtestError::file(path, format!("larger than {FILE_BYTES_MAX} bytes")));
         }
-        let text = std::fs::read(path).map_err(|error| file_error(error.to_string()))?;
-        let ledger: Ledger =
-            serde_json::from_slice(&text).map_err(|error| file_error(error.to_string()))?;
+        let ledger: Ledger = files::read_json(path)?;
         ledger.data_set.validate()?;
         Ok(ledger)
     }
@@ -57,10 +54,8 @@ impl Ledger {
     /// # Errors
     /// [`LoadtestError::File`].
     pub fn save(&self, path: &Path) -> Result<(), LoadtestError> {
-        let file_error =
-            |reason: String| LoadtestError::File { path: path.display().to_string(), reason };
-        let text = serde_json::to_vec(self).map_err(|error| file_error(error.to_string()))?;
-        std::fs::write(path, text).map_err(|error| file_error(error.to_string()))
+        let text = serde_json::to_vec(self).map_err(|error| LoadtestError::file(path, error))?;
+        files::write(path, text)
     }
 }
 

@@ -18,6 +18,7 @@ pub mod check;
 mod drilldown;
 pub mod error;
 pub mod expect;
+pub mod files;
 pub mod fleet;
 pub mod ledger;
 mod local_cluster;

@@ -7,8 +7,8 @@ use clew_runtime::Clock;
 use http::{Method, StatusCode};
 
 use crate::error::LoadtestError;
-use crate::fleet::status::{read_json, wait_until};
 use crate::local_server::{LocalServer, ServerAddresses, ServerSetup};
+use crate::target::status::{read_json, wait_until};
 use crate::target::{RequestOptions, TempoClient};
 
 /// How long a cluster may take until every shard has all its replicas.
@@ -93,9 +93,7 @@ impl LocalCluster {
     }
 
     fn client(&self) -> Result<TempoClient, LoadtestError> {
-        let request_options =
-            RequestOptions { headers: Vec::new(), timeout: HEALTHY_TIMEOUT, tenant_header: false };
-        TempoClient::new(&self.first.query_url(), request_options, self.clock.clone())
+        self.first.tempo(RequestOptions::new(HEALTHY_TIMEOUT))
     }
 
     /// Fails if a node has exited.

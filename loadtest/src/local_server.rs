@@ -94,8 +94,7 @@ impl LocalServer {
     ) -> Result<LocalServer, LoadtestError> {
         let (child, pid) = spawn(&setup, &addresses, directory.path())?;
         let process = ProcessMonitor::new(pid);
-        let admin_options =
-            RequestOptions { headers: Vec::new(), timeout: FLUSH_TIMEOUT, tenant_header: false };
+        let admin_options = RequestOptions::new(FLUSH_TIMEOUT);
         let admin =
             TempoClient::new(&format!("http://{}", addresses.http), admin_options, clock.clone())?;
         let clock = clock.clone();
@@ -154,22 +153,18 @@ impl LocalServer {
         format!("http://{}", self.addresses.http)
     }
 
+    pub(crate) fn tempo(&self, options: RequestOptions) -> Result<TempoClient, LoadtestError> {
+        TempoClient::new(&self.query_url(), options, self.clock.clone())
+    }
+
     /// An exporter to this server, over uncompressed gRPC.
     pub(crate) fn otlp(
         &self,
         connections: usize,
-        request_options: RequestOptions,
-        clock: Clock,
+        options: RequestOptions,
     ) -> Result<OtlpExporter, LoadtestError> {
-        let address = format!("http://{}", self.addresses.grpc);
-        OtlpExporter::new(
-            &address,
-            Protocol::Grpc,
-            Compression::None,
-            connections,
-            request_options,
-            clock,
-        )
+        let (address, clock) = (format!("http://{}", self.addresses.grpc), self.clock.clone());
+        OtlpExporter::new(&address, Protocol::Grpc, Compression::None, connections, options, clock)
     }
 
     /// Monitors the process, also across restarts.
@@ -218,10 +213,7 @@ impl LocalServer {
     /// The size of all objects in its bucket, which has to be the default one on its disk.
     pub(crate) fn bucket_bytes(&self) -> Result<u64, LoadtestError> {
         let bucket = self.directory.path().join("data/bucket");
-        directory_bytes(&bucket).map_err(|error| LoadtestError::File {
-            path: bucket.display().to_string(),
-            reason: error.to_string(),
-        })
+        directory_bytes(&bucket).map_err(|error| LoadtestError::file(&bucket, error))
     }
 
     /// Kills the process and waits for it to exit.

@@ -4,9 +4,9 @@ use std::io::{IsTerminal, Write};
 use std::path::Path;
 
 use crate::args::ReportArgs;
-use clew_loadtest::LoadtestError;
 use clew_loadtest::measure::{IntervalStats, RunStats};
-use clew_loadtest::report::{LoadtestReport, to_text};
+use clew_loadtest::report::{LoadtestReport, to_html};
+use clew_loadtest::{LoadtestError, files};
 
 /// Prints a message to standard error.
 pub(crate) fn print_error(message: &str) {
@@ -15,10 +15,8 @@ pub(crate) fn print_error(message: &str) {
 }
 
 pub(crate) fn print(text: &str) -> Result<(), LoadtestError> {
-    std::io::stdout().write_all(text.as_bytes()).map_err(|error| LoadtestError::File {
-        path: "standard output".to_owned(),
-        reason: error.to_string(),
-    })
+    let written = std::io::stdout().write_all(text.as_bytes());
+    written.map_err(|error| LoadtestError::file(Path::new("standard output"), error))
 }
 
 /// Prints and writes the report.
@@ -26,13 +24,11 @@ pub(crate) fn emit_report(
     report: &LoadtestReport,
     args: &ReportArgs,
 ) -> Result<bool, LoadtestError> {
-    print(&to_text(report))?;
-    let save = |path: &Option<std::path::PathBuf>,
-                write: fn(&LoadtestReport, &Path) -> Result<(), LoadtestError>| {
-        path.as_deref().map_or(Ok(()), |path| write(report, path))
-    };
-    save(&args.json, LoadtestReport::save_json)?;
-    save(&args.html, LoadtestReport::save_html)?;
+    print(&report.to_string())?;
+    write_json(args.json.as_deref(), report)?;
+    if let Some(path) = &args.html {
+        files::write(path, to_html(report))?;
+    }
     Ok(report.is_clean())
 }
 
@@ -105,10 +101,7 @@ pub(crate) fn write_json(
     report: &impl serde::Serialize,
 ) -> Result<(), LoadtestError> {
     let Some(path) = path else { return Ok(()) };
-    let text = serde_json::to_vec_pretty(report).map_err(|error| file_error(path, &error))?;
-    std::fs::write(path, text).map_err(|error| file_error(path, &error))
-}
-
-pub(crate) fn file_error(path: &Path, error: &dyn std::fmt::Display) -> LoadtestError {
-    LoadtestError::File { path: path.display().to_string(), reason: error.to_string() }
+    let text =
+        serde_json::to_vec_pretty(report).map_err(|error| LoadtestError::file(path, error))?;
+    files::write(path, text)
 }

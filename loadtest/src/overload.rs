@@ -4,11 +4,10 @@
 //! acknowledged.
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use clew_runtime::Deps;
-use clew_workload::{DataSet, GENERATOR_VERSION};
+use clew_workload::DataSet;
 
 use crate::error::LoadtestError;
 use crate::local_server::{LocalServer, ServerSetup};
@@ -103,31 +102,19 @@ async fn load_server(
         SendRate::Unlimited => (4, 4),
         SendRate::Rate { spans_per_second, .. } => (CONNECTIONS, in_flight(spans_per_second)),
     };
-    let plan = SendPlan {
-        data_set: data_set(deps),
-        send_limit: SendLimit::Time(options.time),
-        pace,
-        connections,
-        in_flight,
-        make_ahead: false,
-        generators: 2,
-        retry_for: RETRY_FOR,
-        reads_per_second: 0.0,
-        found_within: Duration::from_secs(1),
-        tenant_header: false,
+    // The data set is too large to be exhausted during the test.
+    let data_set = DataSet {
+        base_unix_nanos: deps.clock.now_unix().0,
+        interval_nanos: 400_000,
+        ..DataSet::reference(1 << 36)
     };
-    let request_options =
-        RequestOptions { headers: Vec::new(), timeout: RESPONSE_TIMEOUT, tenant_header: false };
-    let tempo = TempoClient::new(&server.query_url(), request_options.clone(), deps.clock.clone())?;
-    let stats = Arc::new(RunStats::default());
-    let process = server.process().clone();
-    let context = RunContext {
-        otlp: server.otlp(connections, request_options, deps.clock.clone())?,
-        tempo: tempo.clone(),
-        process: Some(&process),
-        stats: Arc::clone(&stats),
-        interrupted: Arc::new(AtomicBool::new(false)),
-    };
+    let plan = SendPlan::new(data_set, SendLimit::Time(options.time));
+    let plan = SendPlan { pace, connections, in_flight, retry_for: RETRY_FOR, ..plan };
+    let request_options = RequestOptions::new(RESPONSE_TIMEOUT);
+    let tempo = server.tempo(request_options.clone())?;
+    let (otlp, process) = (server.otlp(connections, request_options)?, server.process().clone());
+    let context = RunContext { process: Some(&process), ..RunContext::new(otlp, tempo.clone()) };
+    let stats = Arc::clone(&context.stats);
     let on_progress =
         |point: &IntervalStats, in_flight| progress(TrialProgress::Sent(point, in_flight, &stats));
     let outcome = send(&plan, context, deps, on_progress).await?;
@@ -152,24 +139,6 @@ fn acked_rate(points: &[IntervalStats], time: Duration) -> f64 {
         end = point.at_seconds;
     }
     if end > 0.0 { spans / end } else { 0.0 }
-}
-
-/// A data set that is too large to be exhausted during the test.
-fn data_set(deps: &Deps) -> DataSet {
-    const INTERVAL_NANOS: u64 = 400_000;
-    DataSet {
-        generator: GENERATOR_VERSION,
-        seed: 42,
-        base_unix_nanos: deps.clock.now_unix().0,
-        interval_nanos: INTERVAL_NANOS,
-        services: 20,
-        concurrent_traces: 64,
-        traces: 1 << 36,
-        tenants: 1,
-        faults: Vec::new(),
-        long_texts: false,
-        production: None,
-    }
 }
 
 #[cfg(test)]

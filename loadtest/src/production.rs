@@ -17,7 +17,8 @@ pub use self::counts::CountBounds;
 pub(crate) use self::counts::{CountIncrement, LiveCounts, increments_by_request};
 pub use self::dashboard::DashboardReport;
 pub(crate) use self::dashboard::{Dashboard, verify_counts};
-pub(crate) use self::panels::compare_counts;
+pub(crate) use self::panels::{DashboardPanel, PanelQuery};
+pub(crate) use self::slos::SloSet;
 
 pub const SERVICES_DEFAULT: usize = 1000;
 pub const PODS_PER_SERVICE: usize = 10;

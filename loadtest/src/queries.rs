@@ -73,17 +73,13 @@ pub async fn measure(
     progress("by id");
     measure_by_id(&mut bench, truth, tempo, verify_options.traces).await?;
     let ids: Vec<_> = truth.unknown_ids().collect();
-    bench
-        .measure_class("trace by id, unknown", 0, ids.len(), |position| {
-            let id = ids[position];
-            async move {
-                let response = tempo.trace(0, id).await?;
-                let absent = is_absent(response.status, &response.body);
-                let wrong = if absent { Vec::new() } else { vec!["not absent".to_owned()] };
-                Ok((response, String::new(), wrong))
-            }
-        })
-        .await?;
+    let look_up = async |position: usize| {
+        let response = tempo.trace(0, ids[position]).await?;
+        let absent = is_absent(response.status, &response.body);
+        let wrong = if absent { Vec::new() } else { vec!["not absent".to_owned()] };
+        Ok((response, String::new(), wrong))
+    };
+    bench.measure_class("trace by id, unknown", 0, ids.len(), look_up).await?;
     let index = ExpectedSummaryIndex::new(&truth.results.traces);
     for (class, hits) in truth.classes.iter().zip(&truth.results.hits) {
         if !class.timed || class.queries.is_empty() {
@@ -91,38 +87,27 @@ pub async fn measure(
         }
         progress(class.name);
         let results = hits[0].len().min(class.queries[0].limit) as u64;
-        bench
-            .measure_class(class.name, results, class.queries.len(), |position| {
-                let (query, hits, index) = (&class.queries[position], &hits[position], &index);
-                async move {
-                    let text = query.criterion.to_traceql();
-                    let found = tempo.search(query.tenant, &text, query.limit, truth.range);
-                    let response = found.await?;
-                    let (status, body) = (response.status, &response.body);
-                    let order = verify_options.order;
-                    let wrong = compare_search(hits, index, query.limit, order, status, body);
-                    Ok((response, text, wrong))
-                }
-            })
-            .await?;
+        let search = async |position: usize| {
+            let (query, order) = (&class.queries[position], verify_options.order);
+            let text = query.criterion.to_traceql();
+            let response = tempo.search(query.tenant, &text, query.limit, truth.range).await?;
+            let (status, body) = (response.status, &response.body);
+            let wrong = compare_search(&hits[position], &index, query.limit, order, status, body);
+            Ok((response, text, wrong))
+        };
+        bench.measure_class(class.name, results, class.queries.len(), search).await?;
     }
     for (class, expected_durations) in series {
         progress(class.name);
         let text = &class.to_traceql();
         let step = (truth.range.end - truth.range.start).div_ceil(STEPS).max(1);
-        bench
-            .measure_class(class.name, expected_durations.len() as u64, 1, |_| async move {
-                let response = tempo.metrics(0, text, truth.range, step).await?;
-                let wrong = compare_series(
-                    class,
-                    expected_durations,
-                    step,
-                    response.status,
-                    &response.body,
-                );
-                Ok((response, text.clone(), wrong))
-            })
-            .await?;
+        let query = async |_| {
+            let response = tempo.metrics(0, text, truth.range, step).await?;
+            let (status, body) = (response.status, &response.body);
+            let wrong = compare_series(class, expected_durations, step, status, body);
+            Ok((response, text.clone(), wrong))
+        };
+        bench.measure_class(class.name, expected_durations.len() as u64, 1, query).await?;
     }
     progress("attribute names and values");
     measure_tags(&mut bench, truth, tempo).await?;
@@ -139,7 +124,7 @@ pub(crate) async fn measure_drilldown(
     let mut bench = QueryBench { timer, costs: Vec::new(), findings: Mismatches::default() };
     let expected = &ExpectedScreen::new(truth);
     for transport in QueryTransport::ALL {
-        let open = |_| async move {
+        let open = async |_| {
             let screen = DrilldownScreen::open(tempo, transport, truth.range).await?;
             let wrong = expected.compare(&screen, SearchOrder::Newest);
             Ok((screen.slowest().clone(), "the six requests of the first screen".to_owned(), wrong))
@@ -164,16 +149,13 @@ async fn measure_by_id(
         let (tenant, id) = (data_set.wave_tenant(number), wave.traces[position].id);
         expected.push((tenant, id, truth.expected(&wave, position)?));
     }
-    bench
-        .measure_class("trace by id", 1, expected.len(), |position| {
-            let (tenant, id, expected) = &expected[position];
-            async move {
-                let response = tempo.trace(*tenant, *id).await?;
-                let wrong = compare_trace(expected, response.status, &response.body);
-                Ok((response, String::new(), wrong))
-            }
-        })
-        .await
+    let look_up = async |position: usize| {
+        let (tenant, id, expected) = &expected[position];
+        let response = tempo.trace(*tenant, *id).await?;
+        let wrong = compare_trace(expected, response.status, &response.body);
+        Ok((response, String::new(), wrong))
+    };
+    bench.measure_class("trace by id", 1, expected.len(), look_up).await
 }
 
 async fn measure_tags(
@@ -184,22 +166,20 @@ async fn measure_tags(
     let Some((&tenant, tags)) = truth.results.tags.iter().next() else { return Ok(()) };
     let closed = truth.results.closed;
     let names = tags.names.values().map(|names| names.len() as u64).sum();
-    bench
-        .measure_class("attribute names", names, 1, |_| async move {
-            let response = tempo.tag_names(tenant, truth.range).await?;
-            let wrong = compare_names(tags, closed, response.status, &response.body);
-            Ok((response, String::new(), wrong))
-        })
-        .await?;
+    let list_names = async |_| {
+        let response = tempo.tag_names(tenant, truth.range).await?;
+        let wrong = compare_names(tags, closed, response.status, &response.body);
+        Ok((response, String::new(), wrong))
+    };
+    bench.measure_class("attribute names", names, 1, list_names).await?;
     let (_, _, tag) = VALUE_TAGS[0];
     let Some(values) = tags.values.get(tag) else { return Ok(()) };
-    bench
-        .measure_class("attribute values", values.len() as u64, 1, |_| async move {
-            let response = tempo.tag_values(tenant, tag, truth.range).await?;
-            let wrong = compare_values(values, closed, response.status, &response.body);
-            Ok((response, tag.to_owned(), wrong))
-        })
-        .await
+    let list_values = async |_| {
+        let response = tempo.tag_values(tenant, tag, truth.range).await?;
+        let wrong = compare_values(values, closed, response.status, &response.body);
+        Ok((response, tag.to_owned(), wrong))
+    };
+    bench.measure_class("attribute values", values.len() as u64, 1, list_values).await
 }
 
 struct QueryBench<'a> {
@@ -211,16 +191,13 @@ struct QueryBench<'a> {
 impl QueryBench<'_> {
     /// Runs the `count` queries of a class round-robin. `run_query` returns the response, the text
     /// of the query unless the URL shows it, and the differences from the expected result.
-    async fn measure_class<F>(
+    async fn measure_class(
         &mut self,
         name: &str,
         results: u64,
         count: usize,
-        run_query: impl Fn(usize) -> F,
-    ) -> Result<(), LoadtestError>
-    where
-        F: Future<Output = Result<(TempoResponse, String, Vec<String>), LoadtestError>>,
-    {
+        run_query: impl AsyncFn(usize) -> Result<(TempoResponse, String, Vec<String>), LoadtestError>,
+    ) -> Result<(), LoadtestError> {
         if count == 0 {
             return Ok(());
         }

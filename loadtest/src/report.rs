@@ -6,17 +6,13 @@ mod table;
 mod trials;
 
 use std::collections::BTreeMap;
-use std::path::Path;
 
 use clew_workload::DataSet;
 use serde::Serialize;
 
 pub use self::html::to_html;
-pub(crate) use self::table::put_findings;
-pub use self::table::to_text;
 pub use self::trials::{CrashReport, OverloadReport};
 use crate::check::Mismatches;
-use crate::error::LoadtestError;
 use crate::measure::{IntervalStats, LatencySummary, ReadKind, RunStats, RunTotals};
 use crate::production::DashboardReport;
 use crate::queries::QueryClassCost;
@@ -161,31 +157,6 @@ impl LoadtestReport {
         });
         sent && verified && dashboard && self.findings.total() == 0
     }
-
-    /// Writes the report as JSON.
-    ///
-    /// # Errors
-    /// [`LoadtestError::File`].
-    pub fn save_json(&self, path: &Path) -> Result<(), LoadtestError> {
-        let text = serde_json::to_vec_pretty(self);
-        save(path, &text.map_err(|error| file_error(path, &error))?)
-    }
-
-    /// Writes the report as HTML.
-    ///
-    /// # Errors
-    /// [`LoadtestError::File`].
-    pub fn save_html(&self, path: &Path) -> Result<(), LoadtestError> {
-        save(path, to_html(self).as_bytes())
-    }
-}
-
-fn save(path: &Path, content: &[u8]) -> Result<(), LoadtestError> {
-    std::fs::write(path, content).map_err(|error| file_error(path, &error))
-}
-
-fn file_error(path: &Path, error: &dyn std::fmt::Display) -> LoadtestError {
-    LoadtestError::File { path: path.display().to_string(), reason: error.to_string() }
 }
 
 /// The name of a kind of read in reports.

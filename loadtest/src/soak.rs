@@ -10,7 +10,7 @@ use std::time::Duration;
 use clew_api::PartialNotice;
 use clew_model::UnixNanos;
 use clew_runtime::Deps;
-use clew_workload::{DataSet, GENERATOR_VERSION, TRACE_SPANS_MEAN};
+use clew_workload::{DataSet, TRACE_SPANS_MEAN};
 use http::StatusCode;
 
 use crate::error::LoadtestError;
@@ -23,8 +23,6 @@ use crate::send::{RunContext, SendLimit, SendPlan, SendRate, run as send};
 use crate::target::{RequestOptions, SecondsRange, TempoClient, TempoResponse};
 use crate::verify::{GroundTruth, VerifyOptions, verify, verify_rollups};
 
-/// Connections to the server.
-const CONNECTIONS: usize = 4;
 /// Some searches of the verification return every trace of a long run.
 const VERIFY_TIMEOUT: Duration = Duration::from_secs(300);
 /// The interval between the searches that measure availability.
@@ -80,34 +78,18 @@ pub async fn run(
     let data_set = data_set(options, deps.clock.now_unix());
     data_set.validate()?;
     let plan = SendPlan {
-        data_set,
-        send_limit: SendLimit::Time(options.time),
         pace: SendRate::Rate { spans_per_second: options.rate, ramp: Duration::ZERO },
-        connections: CONNECTIONS,
-        in_flight: 4,
-        make_ahead: false,
-        generators: 2,
-        retry_for: Duration::from_secs(120),
         reads_per_second: options.reads,
-        found_within: Duration::from_secs(1),
         tenant_header: true,
+        ..SendPlan::new(data_set, SendLimit::Time(options.time))
     };
-    let request_options = RequestOptions {
-        headers: Vec::new(),
-        timeout: Duration::from_secs(30),
-        tenant_header: true,
-    };
-    let tempo =
-        TempoClient::new(&cluster.first.query_url(), request_options.clone(), deps.clock.clone())?;
-    let stats = Arc::new(RunStats::default());
+    let request_options =
+        RequestOptions { tenant_header: true, ..RequestOptions::new(Duration::from_secs(30)) };
+    let tempo = cluster.first.tempo(request_options.clone())?;
+    let otlp = cluster.first.otlp(plan.connections, request_options.clone())?;
     let process = cluster.first.process().clone();
-    let context = RunContext {
-        otlp: cluster.first.otlp(CONNECTIONS, request_options.clone(), deps.clock.clone())?,
-        tempo: tempo.clone(),
-        process: Some(&process),
-        stats: Arc::clone(&stats),
-        interrupted: Arc::new(AtomicBool::new(false)),
-    };
+    let context = RunContext { process: Some(&process), ..RunContext::new(otlp, tempo.clone()) };
+    let stats = Arc::clone(&context.stats);
     let on_progress =
         |point: &IntervalStats, in_flight| progress(TrialProgress::Sent(point, in_flight, &stats));
     let report = LoadtestReport::new(&cluster.first.query_url(), &plan.data_set);
@@ -132,8 +114,8 @@ pub async fn run(
     let report = LoadtestReport { crashes, shards, ..report.with_sending(&outcome, &stats) };
     progress(TrialProgress::Checking("computing the expected responses"));
     let truth = GroundTruth::new(outcome.ledger, &deps.tasks).await?;
-    let request_options = RequestOptions { timeout: VERIFY_TIMEOUT, ..request_options };
-    let tempo = TempoClient::new(&cluster.first.query_url(), request_options, deps.clock.clone())?;
+    let tempo =
+        cluster.first.tempo(RequestOptions { timeout: VERIFY_TIMEOUT, ..request_options })?;
     let step = |what: &str| progress(TrialProgress::Checking(what));
     let mut verified = verify(&truth, &tempo, options.verify_options, step).await?;
     verify_rollups(&truth, &tempo, &mut verified.findings).await?;
@@ -232,16 +214,10 @@ fn data_set(options: &SoakOptions, now: UnixNanos) -> DataSet {
     let interval = interval.unwrap_or(Duration::MAX).as_nanos();
     let interval_nanos = u64::try_from(interval).unwrap_or(u64::MAX).max(1);
     DataSet {
-        generator: GENERATOR_VERSION,
-        seed: 42,
         base_unix_nanos: now.0,
         interval_nanos,
         services: options.services,
-        concurrent_traces: 64,
-        traces: ((1 << 61) / interval_nanos).clamp(1, 1 << 36),
         tenants: options.tenants,
-        faults: Vec::new(),
-        long_texts: false,
-        production: None,
+        ..DataSet::reference(((1 << 61) / interval_nanos).clamp(1, 1 << 36))
     }
 }

@@ -1,18 +1,17 @@
 //! Clients for the server under test: OTLP export and the query API.
 
 mod compression;
-mod delivery;
 mod grpc;
 mod http;
 mod otlp;
 mod outcome;
+pub(crate) mod status;
 mod streaming;
 mod tempo;
 
 use std::time::Duration;
 
 pub use self::compression::Compression;
-pub(crate) use self::delivery::RetryingExporter;
 pub use self::otlp::{OtlpExporter, Protocol};
 pub use self::outcome::ExportOutcome;
 pub(crate) use self::tempo::{GrafanaQuery, QueryTransport, SPANS_PER_SET};
@@ -29,6 +28,11 @@ pub struct RequestOptions {
 }
 
 impl RequestOptions {
+    /// Requests without headers.
+    pub fn new(timeout: Duration) -> RequestOptions {
+        RequestOptions { headers: Vec::new(), timeout, tenant_header: false }
+    }
+
     /// Headers for a request of `tenant`.
     fn headers(&self, tenant: u64) -> impl Iterator<Item = (String, String)> {
         let tenant = self

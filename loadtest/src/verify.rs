@@ -22,7 +22,7 @@ use crate::expect::{
 };
 use crate::ledger::Ledger;
 use crate::production::verify_counts;
-use crate::target::{QueryTransport, SecondsRange, TempoClient};
+use crate::target::{QueryTransport, SecondsRange, TempoClient, TempoResponse};
 
 /// The number of concurrent requests.
 const IN_FLIGHT: usize = 8;
@@ -128,9 +128,8 @@ impl GroundTruth {
         let (topology, data_set) = (Arc::clone(&self.topology), self.ledger.data_set.clone());
         let classes = SeriesClass::all(&topology);
         let queries = classes.clone();
-        let expected_durations = tasks
-            .compute(move || expected_series(&topology, &data_set, &queries, 0..data_set.waves()))
-            .await?;
+        let expected_durations =
+            tasks.compute(move || expected_series(&topology, &data_set, &queries)).await?;
         Ok(classes.into_iter().zip(expected_durations).collect())
     }
 
@@ -320,27 +319,22 @@ async fn verify_absent_ids(
     tempo: &TempoClient,
     verified: &mut VerifyReport,
 ) -> Result<(), LoadtestError> {
-    for id in truth.unknown_ids() {
-        let response = tempo.trace(0, id).await?;
-        let differences = match is_absent(response.status, &response.body) {
-            true => Vec::new(),
-            false => vec![format!("HTTP {} for a trace that was never sent", response.status)],
-        };
-        verified.findings.record("by id, never sent", &response.uri, differences);
+    let mut require_absent = async |tenant, id, subject: &str, what: &str| {
+        let TempoResponse { status, body, uri, .. } = tempo.trace(tenant, id).await?;
+        let difference = (!is_absent(status, &body)).then(|| format!("HTTP {status} for {what}"));
+        verified.findings.record(subject, &uri, Vec::from_iter(difference));
         verified.by_id += 1;
+        Ok::<_, LoadtestError>(())
+    };
+    for id in truth.unknown_ids() {
+        require_absent(0, id, "by id, never sent", "a trace that was never sent").await?;
     }
     // Other tenants must not see the trace.
     if truth.ledger.tenant_header && truth.ledger.data_set.tenants > 1 {
         for trace in truth.sample_traces(20) {
-            let facts = &truth.results.traces[trace];
-            let other = (facts.tenant + 1) % truth.ledger.data_set.tenants;
-            let response = tempo.trace(other, facts.id).await?;
-            let differences = match is_absent(response.status, &response.body) {
-                true => Vec::new(),
-                false => vec![format!("HTTP {} for a trace of another tenant", response.status)],
-            };
-            verified.findings.record("by id, other tenant", &response.uri, differences);
-            verified.by_id += 1;
+            let ExpectedSummary { id, tenant, .. } = truth.results.traces[trace];
+            let other = (tenant + 1) % truth.ledger.data_set.tenants;
+            require_absent(other, id, "by id, other tenant", "a trace of another tenant").await?;
         }
     }
     Ok(())

@@ -1,21 +1,24 @@
 //! The benchmark's result as text for a terminal.
 
-use std::fmt::Write;
+use std::fmt::{self, Formatter};
 
 use super::REFERENCE_TRACES;
 use super::report::BenchReport;
 
-/// Formats the report as a table, marking missed goals.
-pub fn to_table(report: &BenchReport) -> String {
-    let mut out = String::new();
-    // Writing to a string does not fail.
-    let _ = put_measurements(&mut out, report);
-    let _ = put_queries(&mut out, report);
-    let _ = put_end(&mut out, report);
-    out
+/// A table that marks missed goals.
+impl fmt::Display for BenchReport {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        put_measurements(f, self)?;
+        put_queries(f, self)?;
+        put_size_note(f, self.data_set.traces)?;
+        match self.wrong.as_slice() {
+            [] => writeln!(f, "every response was right"),
+            wrong => wrong.iter().try_for_each(|line| writeln!(f, "WRONG: {line}")),
+        }
+    }
 }
 
-fn put_measurements(out: &mut String, report: &BenchReport) -> std::fmt::Result {
+fn put_measurements(out: &mut Formatter<'_>, report: &BenchReport) -> fmt::Result {
     writeln!(out, "{} spans in {} traces", report.spans, report.data_set.traces)?;
     writeln!(out)?;
     writeln!(out, "{:<50}{:>12}{:>9}{:>9}", "", "measured", "must", "aim")?;
@@ -28,7 +31,7 @@ fn put_measurements(out: &mut String, report: &BenchReport) -> std::fmt::Result 
     writeln!(out)
 }
 
-fn put_queries(out: &mut String, report: &BenchReport) -> std::fmt::Result {
+fn put_queries(out: &mut Formatter<'_>, report: &BenchReport) -> fmt::Result {
     writeln!(
         out,
         "{:<30}{:>8}{:>10}{:>10}{:>8}{:>8}{:>21}{:>21}",
@@ -60,17 +63,11 @@ fn put_queries(out: &mut String, report: &BenchReport) -> std::fmt::Result {
     writeln!(out)
 }
 
-fn put_end(out: &mut String, report: &BenchReport) -> std::fmt::Result {
-    if report.data_set.traces != REFERENCE_TRACES {
-        writeln!(
-            out,
-            "the goals are for {REFERENCE_TRACES} traces, but this run had another number"
-        )?;
+pub(super) fn put_size_note(out: &mut Formatter<'_>, traces: u64) -> fmt::Result {
+    if traces == REFERENCE_TRACES {
+        return Ok(());
     }
-    match report.wrong.as_slice() {
-        [] => writeln!(out, "every response was right"),
-        wrong => wrong.iter().try_for_each(|line| writeln!(out, "WRONG: {line}")),
-    }
+    writeln!(out, "the goals are for {REFERENCE_TRACES} traces, but this run had another number")
 }
 
 /// The verdict on a measurement; empty if it has no goal.

@@ -9,7 +9,7 @@ use clew_model::otlp::view::{ScopeView, resource_attributes};
 use clew_model::otlp::{AnyValueView, KeyValueView, SpanView};
 use clew_model::trace::SpanRecord;
 use clew_model::wire::{ProtobufReader, WireError};
-use clew_model::{Trace, TraceId, UnixNanos};
+use clew_model::{Trace, TraceId};
 use http::StatusCode;
 
 use super::mismatch::{ResponseDifferences, excerpt};
@@ -172,7 +172,7 @@ fn span_content(record: &SpanRecord) -> Result<(SpanKey, SpanContent), WireError
     let identity = (span.span_id.to_vec(), span.kind);
     let mut text = String::new();
     let parent = clew_model::id::to_hex(span.parent_span_id);
-    let (start, end) = (UnixNanos(span.start_unix_nanos).0, span.end_unix_nanos);
+    let (start, end) = (span.start_unix_nanos, span.end_unix_nanos);
     put_field(&mut text, "parent", &parent);
     put_field(&mut text, "name", &span.name);
     put_field(&mut text, "time", &(start, end));

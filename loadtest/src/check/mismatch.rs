@@ -1,6 +1,7 @@
 //! Collects the differences between responses and the expected results.
 
 use std::collections::BTreeMap;
+use std::fmt;
 
 use http::StatusCode;
 use serde::Serialize;
@@ -52,6 +53,26 @@ impl Mismatches {
             *self.counts.entry(subject).or_default() += count;
         }
         self.kept.extend(other.kept);
+    }
+
+    pub(crate) fn put_list(&self, f: &mut fmt::Formatter<'_>, verdict: &str) -> fmt::Result {
+        for (subject, count) in &self.counts {
+            writeln!(f, "{verdict}: {count} responses to {subject}")?;
+            for mismatch in self.kept.iter().filter(|mismatch| mismatch.subject == *subject) {
+                writeln!(f, "  {}", mismatch.asked)?;
+                mismatch.details.iter().try_for_each(|detail| writeln!(f, "    {detail}"))?;
+            }
+        }
+        Ok(())
+    }
+}
+
+impl fmt::Display for Mismatches {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.total() {
+            0 => writeln!(f, "every response was right"),
+            _ => self.put_list(f, "WRONG"),
+        }
     }
 }
 

@@ -32,9 +32,7 @@ impl<'a> ExpectedSummaryIndex<'a> {
 struct SearchBody {
     #[serde(default)]
     traces: Vec<TraceBody>,
-    #[serde(default)]
     status: Option<String>,
-    #[serde(default)]
     message: Option<String>,
 }
 
@@ -80,8 +78,8 @@ struct ServiceStatsBody {
 }
 
 /// Whether a search response contains the trace.
-pub fn contains_trace(status: StatusCode, body: &[u8], id: TraceId) -> bool {
-    parse_json::<SearchBody>(status, body).is_ok_and(|response| {
+pub fn contains_trace(body: &[u8], id: TraceId) -> bool {
+    parse_json::<SearchBody>(StatusCode::OK, body).is_ok_and(|response| {
         response.traces.iter().any(|trace| TraceId::parse_padded(&trace.trace_id) == Ok(id))
     })
 }
@@ -123,18 +121,15 @@ pub fn compare_search(
     found.retain(|(id, _)| !index.is_uncertain(*id));
     let is_acked = |hit: &&ExpectedHit| index.traces[hit.trace].is_acked;
     let expected: Vec<&ExpectedHit> = hits.iter().filter(is_acked).collect();
+    // If the response is full, uncertain traces in it displace as many acknowledged ones.
+    let count = if full { found.len() } else { expected.len() };
     match order {
         SearchOrder::Newest => {
-            // If the response is full, uncertain traces in it displace as many acknowledged ones.
-            let count = if full { found.len() } else { expected.len() };
             let expected = &expected[..count.min(expected.len())];
             compare_order(expected, &found, index, &mut differences);
             compare_summaries(expected, &found, index, &mut differences);
         }
-        SearchOrder::Any => {
-            let count = if full { found.len() } else { expected.len() };
-            compare_choice(&expected, &found, count, index, &mut differences);
-        }
+        SearchOrder::Any => compare_choice(&expected, &found, count, index, &mut differences),
     }
     differences.into_lines()
 }
@@ -377,7 +372,7 @@ mod tests {
         let mut id = [0; 16];
         id[15] = 0x0a;
         let body = json!({ "traces": [{ "traceID": "a", "startTimeUnixNano": "1" }] }).to_string();
-        assert!(contains_trace(StatusCode::OK, body.as_bytes(), TraceId(id)));
-        assert!(!contains_trace(StatusCode::OK, body.as_bytes(), TraceId([1; 16])));
+        assert!(contains_trace(body.as_bytes(), TraceId(id)));
+        assert!(!contains_trace(body.as_bytes(), TraceId([1; 16])));
     }
 }

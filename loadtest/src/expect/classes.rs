@@ -3,7 +3,7 @@
 use clew_workload::{DataSet, ServiceTopology, TraceWave, user_name};
 
 use super::criterion::TraceCriterion;
-use super::filter::{OracleComparison, OracleField, OracleFilter, OraclePattern, link_to};
+use super::filter::{OracleComparison, OracleField, OracleFilter, OraclePattern};
 
 /// The largest `limit` in a query, which is Tempo's default maximum.
 pub const LIMIT_MAX: usize = 262_144;
@@ -72,26 +72,19 @@ fn lookups(topology: &ServiceTopology, data_set: &DataSet, tenants: u64) -> Vec<
                 })
             };
             if let Some(id) = text("request.id") {
-                unique.push(query(OracleFilter::compare(
-                    OracleField::Span("request.id"),
-                    OracleComparison::Is(id),
-                )));
+                unique.push(query(OracleField::Span("request.id").is(&id)));
             }
-            let never = OracleComparison::Is(format!("never-sent-{index}"));
-            absent.push(query(OracleFilter::compare(OracleField::Span("request.id"), never)));
+            absent.push(query(OracleField::Span("request.id").is(&format!("never-sent-{index}"))));
             // Every fourth lookup is for the busiest user.
             let name = if index % 4 == 3 { Some(user_name(0)) } else { text("user.id") };
             if let Some(name) = name {
-                user.push(query(OracleFilter::compare(
-                    OracleField::Any("user.id"),
-                    OracleComparison::Is(name),
-                )));
+                user.push(query(OracleField::Any("user.id").is(&name)));
             }
             if index == 0
                 && let Some(target) =
                     wave.traces.iter().flat_map(|t| &t.spans).flat_map(|s| &s.links).next()
             {
-                link.push(query(link_to(target.trace_id)));
+                link.push(query(OracleField::LinkTraceId.is(&target.trace_id.to_string())));
             }
         }
     }
@@ -105,44 +98,33 @@ fn lookups(topology: &ServiceTopology, data_set: &DataSet, tenants: u64) -> Vec<
 
 /// Queries that depend only on the topology, not on the generated traces.
 fn fixed_queries(topology: &ServiceTopology) -> Vec<(&'static str, bool, usize, TraceCriterion)> {
-    let is =
-        |field, text: &str| OracleFilter::compare(field, OracleComparison::Is(text.to_owned()));
-    let word = |field, word| OracleFilter::compare(field, OracleComparison::IsKeyword(word));
-    let matches = |field, text| {
-        OracleFilter::compare(field, OracleComparison::Matches(OraclePattern::new(text)))
-    };
     let system = OracleField::Span("db.system");
     let operation = OracleField::Span("db.operation");
     let method = OracleField::Span("http.request.method");
     let code = OracleField::Span("http.response.status_code");
     let slow_update = vec![
-        is(system, "postgresql"),
-        is(operation, "UPDATE"),
-        OracleFilter::compare(OracleField::Duration, OracleComparison::Longer(40)),
+        system.is("postgresql"),
+        operation.is("UPDATE"),
+        OracleField::Duration.compare(OracleComparison::Longer(40)),
     ];
     let failed = vec![
-        is(OracleField::Resource("service.name"), "checkout"),
-        word(OracleField::Status, "error"),
+        OracleField::Resource("service.name").is("checkout"),
+        OracleField::Status.is_keyword("error"),
     ];
     let all = vec![
-        ("common value, newest 20", true, NEWEST, is(method, "GET")),
+        ("common value, newest 20", true, NEWEST, method.is("GET")),
         ("service and error, newest 20", true, NEWEST, OracleFilter::All(failed)),
-        ("method POST, all", true, LIMIT_MAX, is(method, "POST")),
+        ("method POST, all", true, LIMIT_MAX, method.is("POST")),
         ("slow database updates, all", true, LIMIT_MAX, OracleFilter::All(slow_update)),
-        (
-            "status code >= 500, all",
-            true,
-            LIMIT_MAX,
-            OracleFilter::compare(code, OracleComparison::AtLeast(500)),
-        ),
+        ("status code >= 500, all", true, LIMIT_MAX, code.compare(OracleComparison::AtLeast(500))),
         (
             "regex on a route, all",
             true,
             LIMIT_MAX,
-            matches(OracleField::Span("http.route"), "/api/v[0-9]+/orders/.*"),
+            OracleField::Span("http.route").matches("/api/v[0-9]+/orders/.*"),
         ),
         ("everything", false, LIMIT_MAX, OracleFilter::Everything),
-        ("nothing", false, NEWEST, is(method, "BREW")),
+        ("nothing", false, NEWEST, method.is("BREW")),
     ];
     let all = all.into_iter().chain(correctness_queries(topology));
     let spans =
@@ -155,12 +137,9 @@ fn trace_queries(topology: &ServiceTopology) -> Vec<(&'static str, bool, usize, 
     // Calls go from lower positions to higher ones.
     let service = |index: usize| {
         let name = &topology.services[index.min(topology.services.len() - 1)].name;
-        OracleFilter::compare(
-            OracleField::Resource("service.name"),
-            OracleComparison::Is(name.clone()),
-        )
+        OracleField::Resource("service.name").is(name)
     };
-    let failed = OracleFilter::compare(OracleField::Status, OracleComparison::IsKeyword("error"));
+    let failed = OracleField::Status.is_keyword("error");
     let callee = topology.services[0].callees.first().map_or(0, |callee| *callee);
     let below = TraceCriterion::Below(service(0), failed.clone());
     let many = TraceCriterion::MoreThan(service(2), 5);
@@ -182,94 +161,74 @@ fn trace_queries(topology: &ServiceTopology) -> Vec<(&'static str, bool, usize, 
 fn correctness_queries(
     topology: &ServiceTopology,
 ) -> Vec<(&'static str, bool, usize, OracleFilter)> {
-    let is =
-        |field, text: &str| OracleFilter::compare(field, OracleComparison::Is(text.to_owned()));
-    let word = |field, word| OracleFilter::compare(field, OracleComparison::IsKeyword(word));
-    let matches = |field, text| {
-        OracleFilter::compare(field, OracleComparison::Matches(OraclePattern::new(text)))
-    };
-    let not_redis = OracleFilter::compare(
-        OracleField::Span("db.system"),
-        OracleComparison::IsNot("redis".to_owned()),
-    );
+    let not_redis =
+        OracleField::Span("db.system").compare(OracleComparison::IsNot("redis".to_owned()));
     let route = &topology.services[0].routes[0];
     let cases = vec![
         (
             "not equal",
-            OracleFilter::All(vec![not_redis, is(OracleField::Span("db.operation"), "DELETE")]),
+            OracleFilter::All(vec![not_redis, OracleField::Span("db.operation").is("DELETE")]),
         ),
         (
             "one or the other",
             OracleFilter::Any(vec![
-                OracleFilter::compare(
-                    OracleField::Span("rpc.grpc.status_code"),
-                    OracleComparison::IsInt(14),
-                ),
-                is(OracleField::Span("messaging.consumer.group.name"), "main"),
+                OracleField::Span("rpc.grpc.status_code").compare(OracleComparison::IsInt(14)),
+                OracleField::Span("messaging.consumer.group.name").is("main"),
             ]),
         ),
-        ("event attribute", is(OracleField::Event("exception.type"), "KeyError")),
+        ("event attribute", OracleField::Event("exception.type").is("KeyError")),
         (
             "event name and kind",
             OracleFilter::All(vec![
-                is(OracleField::EventName, "cache.miss"),
-                word(OracleField::Kind, "server"),
+                OracleField::EventName.is("cache.miss"),
+                OracleField::Kind.is_keyword("server"),
             ]),
         ),
         (
             "root service and trace duration",
             OracleFilter::All(vec![
-                is(OracleField::RootService, &topology.services[0].name),
-                OracleFilter::compare(OracleField::TraceDuration, OracleComparison::Longer(400)),
+                OracleField::RootService.is(&topology.services[0].name),
+                OracleField::TraceDuration.compare(OracleComparison::Longer(400)),
             ]),
         ),
         (
             "link attribute",
-            OracleFilter::compare(
-                OracleField::Link("messaging.batch.message_count"),
-                OracleComparison::IsInt(1),
-            ),
+            OracleField::Link("messaging.batch.message_count").compare(OracleComparison::IsInt(1)),
         ),
-        ("instrumentation", matches(OracleField::InstrumentationName, ".*shop-tracing")),
+        ("instrumentation", OracleField::InstrumentationName.matches(".*shop-tracing")),
         (
             "truth and short",
             OracleFilter::All(vec![
-                OracleFilter::compare(
-                    OracleField::Span("cache.hit"),
-                    OracleComparison::IsBool(false),
-                ),
-                OracleFilter::compare(OracleField::Duration, OracleComparison::Shorter(1)),
+                OracleField::Span("cache.hit").compare(OracleComparison::IsBool(false)),
+                OracleField::Duration.compare(OracleComparison::Shorter(1)),
             ]),
         ),
-        (
-            "fraction",
-            OracleFilter::compare(OracleField::Span("app.ratio"), OracleComparison::Above(0.95)),
-        ),
-        ("list", is(OracleField::Span("http.request.header.accept-language"), "de")),
-        ("status message", matches(OracleField::StatusMessage, ".*timed out.*")),
+        ("fraction", OracleField::Span("app.ratio").compare(OracleComparison::Above(0.95))),
+        ("list", OracleField::Span("http.request.header.accept-language").is("de")),
+        ("status message", OracleField::StatusMessage.matches(".*timed out.*")),
         (
             "name",
-            is(
-                OracleField::Name,
-                if topology.services[0].grpc { &route.rpc_name } else { &route.span_name },
-            ),
+            OracleField::Name.is(if topology.services[0].grpc {
+                &route.rpc_name
+            } else {
+                &route.span_name
+            }),
         ),
-        ("resource, unscoped", matches(OracleField::Any("k8s.node.name"), "node-0.*")),
+        ("resource, unscoped", OracleField::Any("k8s.node.name").matches("node-0.*")),
         (
             "not matching",
-            OracleFilter::compare(
-                OracleField::Span("code.function"),
-                OracleComparison::MatchesNot(OraclePattern::new(".*(list|get|create|internal).*")),
-            ),
+            OracleField::Span("code.function").compare(OracleComparison::MatchesNot(
+                OraclePattern::new(".*(list|get|create|internal).*"),
+            )),
         ),
         (
             "absent",
             OracleFilter::All(vec![
-                OracleFilter::compare(OracleField::Span("http.route"), OracleComparison::Absent),
-                word(OracleField::Kind, "server"),
+                OracleField::Span("http.route").compare(OracleComparison::Absent),
+                OracleField::Kind.is_keyword("server"),
             ]),
         ),
-        ("status ok", word(OracleField::Status, "ok")),
+        ("status ok", OracleField::Status.is_keyword("ok")),
     ];
     cases.into_iter().map(|(name, filter)| (name, false, LIMIT_MAX, filter)).collect()
 }

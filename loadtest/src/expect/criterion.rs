@@ -72,16 +72,12 @@ impl TraceCriterion {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::expect::{OracleComparison, OracleField};
+    use crate::expect::OracleField;
 
     #[test]
     fn criteria_print_as_traceql() {
-        let failed =
-            OracleFilter::compare(OracleField::Status, OracleComparison::IsKeyword("error"));
-        let shop = OracleFilter::compare(
-            OracleField::Resource("service.name"),
-            OracleComparison::Is("shop".to_owned()),
-        );
+        let failed = OracleField::Status.is_keyword("error");
+        let shop = OracleField::Resource("service.name").is("shop");
         assert_eq!(
             TraceCriterion::Below(shop.clone(), failed).to_traceql(),
             r#"{ resource.service.name = "shop" } >> { status = error }"#

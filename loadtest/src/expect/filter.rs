@@ -3,7 +3,6 @@
 
 use std::fmt;
 
-use clew_model::TraceId;
 use regex::Regex;
 
 use clew_workload::{GeneratedSpan, GeneratedTrace, GeneratedValue, ServiceTopology, find};
@@ -78,7 +77,7 @@ pub struct OraclePattern {
 }
 
 impl OraclePattern {
-    /// The pattern `matches_text`, anchored at both ends.
+    /// The pattern `text`, anchored at both ends.
     pub fn new(text: &'static str) -> OraclePattern {
         // The patterns are constants in `classes`, and tested. An invalid one matches nothing.
         OraclePattern { text, regex: Regex::new(&format!("(?s)^(?:{text})$")).ok() }
@@ -112,12 +111,25 @@ pub struct SpanInContext<'a> {
     pub span: &'a GeneratedSpan<'a>,
 }
 
-impl OracleFilter {
-    /// A filter with a single comparison.
-    pub fn compare(field: OracleField, test: OracleComparison) -> OracleFilter {
-        OracleFilter::Test(field, test)
+impl OracleField {
+    pub fn compare(self, comparison: OracleComparison) -> OracleFilter {
+        OracleFilter::Test(self, comparison)
     }
 
+    pub fn is(self, text: &str) -> OracleFilter {
+        self.compare(OracleComparison::Is(text.to_owned()))
+    }
+
+    pub fn is_keyword(self, word: &'static str) -> OracleFilter {
+        self.compare(OracleComparison::IsKeyword(word))
+    }
+
+    pub fn matches(self, pattern: &'static str) -> OracleFilter {
+        self.compare(OracleComparison::Matches(OraclePattern::new(pattern)))
+    }
+}
+
+impl OracleFilter {
     /// Whether the span matches.
     pub fn matches(&self, subject: SpanInContext<'_>) -> bool {
         match self {
@@ -287,8 +299,8 @@ impl fmt::Display for OracleField {
 impl fmt::Display for OracleComparison {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            OracleComparison::Is(text) => write!(f, "= {}", quoted(text)),
-            OracleComparison::IsNot(text) => write!(f, "!= {}", quoted(text)),
+            OracleComparison::Is(text) => write!(f, "= {}", quote_traceql(text)),
+            OracleComparison::IsNot(text) => write!(f, "!= {}", quote_traceql(text)),
             OracleComparison::IsKeyword(word) => write!(f, "= {word}"),
             OracleComparison::IsInt(number) => write!(f, "= {number}"),
             OracleComparison::IsBool(flag) => write!(f, "= {flag}"),
@@ -296,34 +308,18 @@ impl fmt::Display for OracleComparison {
             OracleComparison::Above(number) => write!(f, "> {number}"),
             OracleComparison::Longer(millis) => write!(f, "> {millis}ms"),
             OracleComparison::Shorter(millis) => write!(f, "< {millis}ms"),
-            OracleComparison::Matches(pattern) => write!(f, "=~ {}", quoted(pattern.text)),
-            OracleComparison::MatchesNot(pattern) => write!(f, "!~ {}", quoted(pattern.text)),
+            OracleComparison::Matches(pattern) => write!(f, "=~ {}", quote_traceql(pattern.text)),
+            OracleComparison::MatchesNot(pattern) => {
+                write!(f, "!~ {}", quote_traceql(pattern.text))
+            }
             OracleComparison::Absent => f.write_str("= nil"),
         }
     }
 }
 
-/// `matches_text` as a TraceQL string.
-fn quoted(text: &str) -> String {
-    let mut out = String::with_capacity(text.len() + 2);
-    out.push('"');
-    for c in text.chars() {
-        match c {
-            '"' | '\\' => {
-                out.push('\\');
-                out.push(c);
-            }
-            '\n' => out.push_str("\\n"),
-            c => out.push(c),
-        }
-    }
-    out.push('"');
-    out
-}
-
-/// A filter for spans that link to `trace`.
-pub(super) fn link_to(trace: TraceId) -> OracleFilter {
-    OracleFilter::compare(OracleField::LinkTraceId, OracleComparison::Is(trace.to_string()))
+/// `text` as a string literal of TraceQL.
+pub(crate) fn quote_traceql(text: &str) -> String {
+    format!("\"{}\"", text.replace('\\', r"\\").replace('"', "\\\"").replace('\n', r"\n"))
 }
 
 #[cfg(test)]
@@ -333,13 +329,10 @@ mod tests {
     #[test]
     fn filters_print_as_traceql() {
         let filter = OracleFilter::All(vec![
-            OracleFilter::compare(
-                OracleField::Span("a.b"),
-                OracleComparison::Is("x\"y\\".to_owned()),
-            ),
+            OracleField::Span("a.b").is("x\"y\\"),
             OracleFilter::Any(vec![
-                OracleFilter::compare(OracleField::Duration, OracleComparison::Longer(5)),
-                OracleFilter::compare(OracleField::Status, OracleComparison::IsKeyword("error")),
+                OracleField::Duration.compare(OracleComparison::Longer(5)),
+                OracleField::Status.is_keyword("error"),
             ]),
         ]);
         assert_eq!(

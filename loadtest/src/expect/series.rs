@@ -1,14 +1,13 @@
 //! TraceQL metrics queries, and their expected results: the generated spans, counted per second.
 
 use std::collections::BTreeMap;
-use std::ops::Range;
 
 use clew_model::time::SECOND_NANOS;
 use clew_workload::{
     DataSet, GeneratedSpan, GeneratedTrace, GeneratedValue, ServiceTopology, TraceWave, find,
 };
 
-use super::filter::{OracleComparison, OracleField, OracleFilter, SpanInContext};
+use super::filter::{OracleField, OracleFilter, SpanInContext};
 
 /// The aggregation of a metrics query.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -44,12 +43,8 @@ impl SeriesClass {
     pub fn all(topology: &ServiceTopology) -> Vec<SeriesClass> {
         let service = Some(OracleField::Resource("service.name"));
         let class = |name, function, filter, by| SeriesClass { name, function, filter, by };
-        let route = OracleFilter::compare(
-            OracleField::Span("http.route"),
-            OracleComparison::Is(topology.services[0].routes[0].template.clone()),
-        );
-        let failed =
-            OracleFilter::compare(OracleField::Status, OracleComparison::IsKeyword("error"));
+        let route = OracleField::Span("http.route").is(&topology.services[0].routes[0].template);
+        let failed = OracleField::Status.is_keyword("error");
         let code = Some(OracleField::Span("http.response.status_code"));
         vec![
             class("rate by service", SeriesFunction::Rate, OracleFilter::Everything, service),
@@ -146,15 +141,14 @@ impl SeriesClass {
     }
 }
 
-/// Collects the durations of the spans in `waves`, for each class.
+/// Collects the durations of all spans, for each class.
 pub fn expected_series(
     topology: &ServiceTopology,
     data_set: &DataSet,
     classes: &[SeriesClass],
-    waves: Range<u64>,
 ) -> Vec<ExpectedDurations> {
     let mut expected_durations = vec![ExpectedDurations::new(); classes.len()];
-    for number in waves {
+    for number in 0..data_set.waves() {
         for trace in &TraceWave::new(topology, data_set, number).traces {
             for (class, expected_durations) in classes.iter().zip(&mut expected_durations) {
                 class.add(topology, trace, expected_durations);

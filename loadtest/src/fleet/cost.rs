@@ -3,15 +3,15 @@
 use std::fmt;
 
 use clap::ValueEnum;
+use clew_workload::fleet_service_name;
 use serde::Serialize;
 
-use super::promql::{EDGE_LABELS, GRAPH_REQUESTS, SPAN_CALLS, count_series};
-use super::spec::FleetSpec;
-use super::status::scrape;
-use super::topology::{SAMPLE_SERVICE, service_name};
+use super::spec::{FleetSpec, SAMPLE_SERVICE};
+use crate::check::promql::{EDGE_LABELS, GRAPH_REQUESTS, SPAN_CALLS, count_series};
 use crate::error::LoadtestError;
 use crate::measure::{metric_total, sum_by_label};
 use crate::target::TempoClient;
+use crate::target::status::scrape;
 
 /// A query whose cost is measured. Each covers all hours of the fleet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, ValueEnum)]
@@ -32,7 +32,7 @@ impl FleetQuery {
     fn to_promql(self, spec: &FleetSpec) -> String {
         match self {
             FleetQuery::OneService => {
-                let service = service_name(SAMPLE_SERVICE);
+                let service = fleet_service_name(SAMPLE_SERVICE);
                 spec.sum_query(&format!(r#"{SPAN_CALLS}{{service="{service}"}}"#), &["span_name"])
             }
             FleetQuery::AllServices => spec.sum_query(SPAN_CALLS, &["service"]),

@@ -1,9 +1,11 @@
 //! The parameters of a fleet workload.
 
-use std::ops::RangeInclusive;
+use std::ops::{Range, RangeInclusive};
 use std::path::Path;
 
+use clew_model::UnixNanos;
 use clew_model::time::HOUR_SECONDS;
+use clew_workload::{DataSet, FleetTraffic, INDIRECT_EDGES};
 use serde::{Deserialize, Serialize};
 
 use crate::error::LoadtestError;
@@ -11,6 +13,8 @@ use crate::error::LoadtestError;
 /// The default number of edges per service. It keeps the traffic of a service independent of the
 /// size of the fleet.
 pub const EDGES_PER_SERVICE: u64 = 10;
+/// The position of the service that queries about a single one select.
+pub(super) const SAMPLE_SERVICE: usize = 4;
 /// The number of distinct span names above which the server replaces the IDs of a service.
 const SPAN_NAMES_MAX: u64 = 1000;
 
@@ -47,9 +51,9 @@ impl FleetSpec {
         };
         require("services", self.services, 12..=10_000)?;
         require("operations", self.operations, 1..=500)?;
-        // A service has up to four edges besides direct calls, and cannot call all others directly.
+        // A service cannot call all others directly.
         let edges_max = (self.services * self.services).min(200_000);
-        require("edges", self.edges, 4 * self.services..=edges_max)?;
+        require("edges", self.edges, INDIRECT_EDGES * self.services..=edges_max)?;
         require("rounds", self.rounds, 1..=10_000)?;
         require("minutes", self.minutes, 1..=7 * 24 * 60)?;
         require("start", self.start, HOUR_SECONDS..=u64::from(u32::MAX))?;
@@ -68,9 +72,13 @@ impl FleetSpec {
         (now / HOUR_SECONDS).saturating_sub(minutes.div_ceil(60) + 1) * HOUR_SECONDS
     }
 
-    /// The start of the minute of `round`, in Unix seconds.
-    pub(super) fn round_start(&self, round: u64) -> u64 {
-        self.start + round * self.minutes / self.rounds * 60
+    pub(super) fn data_set(&self) -> DataSet {
+        let FleetSpec { operations, edges, id_names, rounds, minutes, .. } = *self;
+        FleetTraffic { operations, edges, id_names, rounds, minutes }.data_set(
+            self.seed,
+            self.services,
+            UnixNanos::from_seconds(self.start).0,
+        )
     }
 
     /// The first full hour after all spans, at which queries are evaluated.
@@ -78,10 +86,14 @@ impl FleetSpec {
         (self.start + self.minutes * 60).next_multiple_of(HOUR_SECONDS)
     }
 
-    /// PromQL for the increase of `selector` over all spans, summed by `labels`. The range consists
-    /// of whole hours, because only hourly rollups remain once the spans have expired.
+    /// The whole hours with spans, because only hourly rollups remain once the spans have expired.
+    pub(super) fn hours(&self) -> Range<u64> {
+        self.start / HOUR_SECONDS..self.query_time() / HOUR_SECONDS
+    }
+
+    /// PromQL for the increase of `selector` over all spans, summed by `labels`.
     pub(super) fn sum_query(&self, selector: &str, labels: &[&str]) -> String {
-        let hours = self.query_time() / HOUR_SECONDS - self.start / HOUR_SECONDS;
+        let hours = self.hours().count();
         match labels {
             [] => format!("sum(increase({selector}[{hours}h]))"),
             _ => format!("sum by ({}) (increase({selector}[{hours}h]))", labels.join(", ")),
@@ -93,10 +105,7 @@ impl FleetSpec {
     /// # Errors
     /// [`LoadtestError::File`], and the errors of [`FleetSpec::validate`].
     pub fn load(path: &Path) -> Result<FleetSpec, LoadtestError> {
-        let file_error = |reason| LoadtestError::File { path: path.display().to_string(), reason };
-        let text = std::fs::read(path).map_err(|error| file_error(error.to_string()))?;
-        let spec: FleetSpec =
-            serde_json::from_slice(&text).map_err(|error| file_error(error.to_string()))?;
+        let spec: FleetSpec = crate::files::read_json(path)?;
         spec.validate()?;
         Ok(spec)
     }

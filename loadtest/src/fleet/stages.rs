@@ -1,6 +1,8 @@
 //! Sends a fleet to a local server, and verifies it at each stage of its life in storage.
 
 use std::fmt;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use clap::ValueEnum;
@@ -8,17 +10,16 @@ use clew_runtime::{Clock, Deps};
 use serde::Serialize;
 
 use super::cost::{FleetQuery, FleetQueryCost, measure_cost};
-use super::ledger::FleetLedger;
-use super::send::send;
 use super::spec::FleetSpec;
-use super::status::{
+use super::verify::{FleetTotals, FleetVerification, verify};
+use crate::error::LoadtestError;
+use crate::local_server::{LocalServer, ServerSetup};
+use crate::send::{RunContext, SendLimit, SendPlan};
+use crate::target::status::{
     StoredTotals, flush, stored_totals, wait_for_compaction, wait_for_expiry,
     wait_for_merged_rollups, wait_until,
 };
-use super::verify::{FleetVerification, verify};
-use crate::error::LoadtestError;
-use crate::local_server::{LocalServer, ServerSetup};
-use crate::target::{RequestOptions, TempoClient};
+use crate::target::{OtlpExporter, RequestOptions, TempoClient};
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(600);
 /// Keeps the flushes apart until the stage that merges them.
@@ -107,14 +108,13 @@ pub async fn run_stages(
     let (spec, clock) = (*spec, &deps.clock);
     let started = clock.now_unix().as_seconds();
     let mut server = LocalServer::start(setup.with(&NO_COMPACTION), clock).await?;
-    let options =
-        RequestOptions { headers: Vec::new(), timeout: REQUEST_TIMEOUT, tenant_header: false };
-    let client = TempoClient::new(&server.query_url(), options.clone(), clock.clone())?;
+    let options = RequestOptions::new(REQUEST_TIMEOUT);
+    let client = server.tempo(options.clone())?;
     // Computed first, so that the newest spans are still in memory when they are verified.
     progress("computing the ledger");
-    let ledger = deps.tasks.compute(move || FleetLedger::compute(&spec)).await?;
-    let otlp = server.otlp(1, options, clock.clone())?;
-    send(&spec, &otlp, Some(&client), deps, &mut progress).await?;
+    let totals = deps.tasks.compute(move || FleetTotals::compute(&spec)).await?;
+    let otlp = server.otlp(1, options)?;
+    send(&spec, &otlp, &client, true, deps, &mut progress).await?;
 
     let mut report = FleetReport { spec, stages: Vec::new(), costs: Vec::new() };
     let is_needed = |stage: &StorageStage| stages.iter().any(|selected| selected >= stage);
@@ -133,7 +133,7 @@ pub async fn run_stages(
         }
         let stored = stored_totals(&client).await?;
         let on_progress = |step: &str| progress(&format!("{stage:?}: {step}"));
-        let verified = verify(&ledger, &client, clock, on_progress).await?;
+        let verified = verify(&totals, &client, on_progress).await?;
         if stage == StorageStage::Merged && verified.is_clean() {
             for query in queries {
                 progress(&format!("measuring {query:?}"));
@@ -148,6 +148,45 @@ pub async fn run_stages(
     server.check_alive()?;
     server.kill().await;
     Ok(report)
+}
+
+/// Sends all rounds, and returns the number of spans. With `flushes`, every other round has a flush
+/// between the two parts of its split traces, so that they end up in different blocks.
+///
+/// # Errors
+/// [`LoadtestError::Server`] unless every span is acknowledged, because totals could then not be
+/// compared exactly.
+pub async fn send(
+    spec: &FleetSpec,
+    otlp: &OtlpExporter,
+    client: &TempoClient,
+    flushes: bool,
+    deps: &Deps,
+    mut progress: impl FnMut(&str),
+) -> Result<u64, LoadtestError> {
+    let mut spans = 0;
+    for round in 0..spec.rounds {
+        progress(&format!("sending round {} of {}", round + 1, spec.rounds));
+        for request in 0..2 {
+            if flushes && request == 1 && round.is_multiple_of(2) {
+                flush(client, &deps.clock).await?;
+            }
+            let limit = SendLimit::FleetRound { round, request };
+            let plan = SendPlan { connections: 1, ..SendPlan::new(spec.data_set(), limit) };
+            let context = RunContext::new(otlp.clone(), client.clone());
+            let (stats, stop) = (Arc::clone(&context.stats), Arc::clone(&context.interrupted));
+            let sent = crate::send::run(&plan, context, deps, |_, _| {
+                stop.store(stats.totals().requests_unknown > 0, Ordering::Relaxed);
+            });
+            if !Box::pin(sent).await?.ledger.unknown.is_empty() {
+                let reasons = Vec::from_iter(stats.messages().into_keys()).join("; ");
+                let message = format!("a request was not acknowledged: {reasons}");
+                return Err(LoadtestError::Server(message));
+            }
+            spans += stats.totals().spans_acked;
+        }
+    }
+    Ok(spans)
 }
 
 /// Merges everything that has arrived since `started`, as the end of a day would.

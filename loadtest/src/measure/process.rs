@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
-use std::fmt::Display;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -102,7 +101,7 @@ impl ProcessMonitor {
     pub fn thread_times(&self) -> Result<ThreadCpuTimes, LoadtestError> {
         let threads = self.read_threads::<Schedstat>("schedstat")?;
         if threads.values().all(|stat| stat.sum_exec_runtime == 0) {
-            return Err(file_error(&self.directory(), "no schedstat"));
+            return Err(LoadtestError::file(&self.directory(), "no schedstat"));
         }
         let times =
             threads.into_iter().map(|(id, stat)| (id, Duration::from_nanos(stat.sum_exec_runtime)));
@@ -115,8 +114,8 @@ impl ProcessMonitor {
         name: &str,
     ) -> Result<BTreeMap<OsString, T>, LoadtestError> {
         let directory = self.directory().join("task");
-        let threads =
-            std::fs::read_dir(&directory).map_err(|error| file_error(&directory, error))?;
+        let threads = std::fs::read_dir(&directory)
+            .map_err(|error| LoadtestError::file(&directory, error))?;
         // A thread may end meanwhile.
         let files = threads.flatten().filter_map(|thread| {
             Some((thread.file_name(), T::from_file(thread.path().join(name)).ok()?))
@@ -126,11 +125,7 @@ impl ProcessMonitor {
 }
 
 fn read<T: FromRead>(path: &Path) -> Result<T, LoadtestError> {
-    T::from_file(path).map_err(|error| file_error(path, error))
-}
-
-fn file_error(path: &Path, reason: impl Display) -> LoadtestError {
-    LoadtestError::File { path: path.display().to_string(), reason: reason.to_string() }
+    T::from_file(path).map_err(|error| LoadtestError::file(path, error))
 }
 
 fn cpu_time(stat: &Stat) -> Duration {

@@ -8,6 +8,7 @@ use serde::Serialize;
 
 use super::histogram::{LatencyHistogram, LatencySummary};
 use super::process::ResourceUsage;
+use crate::target::ExportOutcome;
 
 /// How many different error messages are kept.
 const MESSAGES_MAX: usize = 20;
@@ -116,18 +117,31 @@ impl RunStats {
         inner.interval.ack.record(latency);
     }
 
-    /// Records a retryable refusal. `hinted` says whether it came with a retry delay.
-    pub fn record_throttled(&self, hinted: bool, reason: &str) {
+    /// Records an attempt to export, unless it was acknowledged.
+    pub fn record_failure(&self, outcome: &ExportOutcome) {
         let inner = &mut *self.0.lock();
-        inner.totals.attempts_put_off += 1;
-        inner.totals.attempts_hinted += u64::from(hinted);
-        inner.record_message(reason);
-    }
-
-    /// Records an attempt that got no response in time.
-    pub fn record_unanswered(&self, reason: &str) {
-        let inner = &mut *self.0.lock();
-        inner.totals.attempts_unanswered += 1;
+        let totals = &mut inner.totals;
+        let reason = match outcome {
+            ExportOutcome::Acked => return,
+            ExportOutcome::Retry { after, reason } => {
+                totals.attempts_put_off += 1;
+                totals.attempts_hinted += u64::from(after.is_some());
+                reason
+            }
+            ExportOutcome::Unanswered { reason } => {
+                totals.attempts_unanswered += 1;
+                reason
+            }
+            ExportOutcome::Rejected { spans, reason } => {
+                totals.spans_rejected += spans;
+                totals.requests_unknown += 1;
+                reason
+            }
+            ExportOutcome::Refused { reason } => {
+                totals.requests_unknown += 1;
+                reason
+            }
+        };
         inner.record_message(reason);
     }
 
@@ -140,21 +154,6 @@ impl RunStats {
     /// Records that a request is no longer retried.
     pub fn record_abandoned(&self) {
         self.0.lock().totals.requests_unknown += 1;
-    }
-
-    /// Records a permanent refusal.
-    pub fn record_refused(&self, reason: &str) {
-        let inner = &mut *self.0.lock();
-        inner.totals.requests_unknown += 1;
-        inner.record_message(reason);
-    }
-
-    /// Records a partial success.
-    pub fn record_rejected(&self, spans: u64, reason: &str) {
-        let inner = &mut *self.0.lock();
-        inner.totals.spans_rejected += spans;
-        inner.totals.requests_unknown += 1;
-        inner.record_message(reason);
     }
 
     /// Records a successful read.
@@ -213,8 +212,8 @@ impl RunStats {
     }
 
     /// Starts the first interval of a run.
-    pub fn start(&self, now: Duration, usage: Option<ResourceUsage>) {
-        self.0.lock().interval = OpenInterval { start: now, usage, ..OpenInterval::default() };
+    pub fn start(&self, usage: Option<ResourceUsage>) {
+        self.0.lock().interval = OpenInterval { usage, ..OpenInterval::default() };
     }
 
     /// Counts since the start.
@@ -279,6 +278,10 @@ fn without_numbers(message: &str) -> String {
 mod tests {
     use super::*;
 
+    fn throttled(reason: &str) -> ExportOutcome {
+        ExportOutcome::Retry { after: Some(Duration::ZERO), reason: reason.to_owned() }
+    }
+
     #[test]
     fn an_interval_holds_what_happened_since_the_last() {
         let stats = RunStats::default();
@@ -289,9 +292,9 @@ mod tests {
                 peak_rss_bytes: 5,
             })
         };
-        stats.start(Duration::ZERO, usage(10));
+        stats.start(usage(10));
         stats.record_acked(100, 5000, Duration::from_millis(3), Duration::ZERO);
-        stats.record_throttled(true, "busy");
+        stats.record_failure(&throttled("busy"));
         stats.record_retried();
         stats.record_read(ReadKind::Search, Duration::from_millis(2));
         stats.record_read(ReadKind::FoundBySearch, Duration::from_millis(5));
@@ -310,7 +313,7 @@ mod tests {
     fn messages_are_bounded() {
         let stats = RunStats::default();
         for number in 0..100 {
-            stats.record_refused(&"x".repeat(number));
+            stats.record_failure(&ExportOutcome::Refused { reason: "x".repeat(number) });
         }
         let messages = stats.messages();
         assert_eq!(messages.len(), MESSAGES_MAX + 1);
@@ -321,9 +324,10 @@ mod tests {
     #[test]
     fn messages_that_differ_in_numbers_count_together() {
         let stats = RunStats::default();
-        stats.record_throttled(true, "queue of shard 3 holds 33554100 bytes, HTTP 429");
-        stats.record_throttled(true, "queue of shard 11 holds 33554417 bytes, HTTP 429");
-        stats.record_unanswered("queue of shard 11 holds 33554417 bytes, HTTP 503");
+        stats.record_failure(&throttled("queue of shard 3 holds 33554100 bytes, HTTP 429"));
+        stats.record_failure(&throttled("queue of shard 11 holds 33554417 bytes, HTTP 429"));
+        let reason = "queue of shard 11 holds 33554417 bytes, HTTP 503".to_owned();
+        stats.record_failure(&ExportOutcome::Unanswered { reason });
         let messages = stats.messages();
         assert_eq!(messages["queue of shard # holds # bytes, HTTP 429"], 2);
         assert_eq!(messages.len(), 2);

@@ -5,10 +5,13 @@ use std::ops::RangeInclusive;
 
 use clew_model::otlp::view::{kind, status};
 use clew_model::time::MINUTE_NANOS;
-use clew_workload::{GeneratedSpan, GeneratedValue, ServiceTopology, TraceWave};
+use clew_workload::{
+    GeneratedSpan, GeneratedValue, InstanceResource, PRODUCTION_ENVIRONMENT, ServiceTopology,
+    TraceWave,
+};
 
 use super::slos::{LATE_MINUTES_MAX, SLO_SERVICES, THRESHOLD_MILLIS};
-use crate::fleet::promql::TotalsByLabels;
+use crate::check::promql::TotalsByLabels;
 
 /// The minute since the epoch that contains a time. It is named after its end, which it includes.
 pub(super) fn minute_of(unix_nanos: u64) -> u64 {
@@ -97,7 +100,7 @@ pub(crate) fn increments_by_request(
                 });
             };
             let service = service_at(at);
-            for metric in service_metrics(service, span) {
+            for metric in service_metrics(&topology.resources[span.resource], span) {
                 add(metric, CountedSeries::Service(service), at);
             }
             let parent = span.parent.and_then(|parent| positions.get(&parent).copied());
@@ -129,11 +132,13 @@ fn possible_minutes(span: &GeneratedSpan<'_>) -> (u64, u64) {
 }
 
 fn service_metrics(
-    service: usize,
+    resource: &InstanceResource,
     span: &GeneratedSpan<'_>,
 ) -> impl Iterator<Item = CountedMetric> {
     let failed = span.status == status::ERROR;
-    let is_request = service < SLO_SERVICES && matches!(span.kind, kind::SERVER | kind::CONSUMER);
+    let is_request = resource.service < SLO_SERVICES
+        && matches!(span.kind, kind::SERVER | kind::CONSUMER)
+        && resource.environment == PRODUCTION_ENVIRONMENT;
     let is_fast = span.end - span.start < THRESHOLD_MILLIS * 1_000_000;
     let metrics = [
         (CountedMetric::Spans, true),
@@ -218,6 +223,11 @@ impl CountBounds {
     pub(crate) fn append(&mut self, other: CountBounds) {
         self.acked.append(other.acked);
         self.sent.append(other.sent);
+    }
+
+    /// All calls that were sent, by edge.
+    pub(crate) fn edges(&self, topology: &ServiceTopology) -> TotalsByLabels {
+        self.upper(topology, CountedMetric::Calls, &(0..=u64::MAX))
     }
 
     pub(super) fn lower(

@@ -10,12 +10,12 @@ use parking_lot::Mutex;
 use serde::Serialize;
 
 use super::counts::{CountedMetric, LiveCounts};
-use super::panels::{DashboardPanel, PanelQuery, compare_counts, to_seconds};
+use super::panels::{DashboardPanel, PanelQuery, to_seconds};
 use super::slos::SloSet;
+use crate::check::promql::TotalsByLabels;
 use crate::check::{Mismatches, parse_json};
 use crate::drilldown::{DrilldownScreen, RootCounts, screen_name};
 use crate::error::LoadtestError;
-use crate::fleet::promql::TotalsByLabels;
 use crate::measure::{LatencyHistogram, LatencySummary};
 use crate::target::{QueryTransport, TempoClient, TempoResponse};
 use crate::verify::{GroundTruth, VerifyReport};
@@ -94,9 +94,7 @@ impl<'a> Dashboard<'a> {
             let response = query.send().await;
             let upper = query.upper_bound(&self.counts.lock().bounds);
             self.record(panel.name(), response, |response| {
-                let mut found = query.parse(response)?;
-                query.remove_unpaired_calls(&mut found);
-                Ok(compare_counts(&found, &lower, &upper))
+                query.compare(response, &lower, &upper, false)
             });
         }
         self.refresh_uncounted(&minutes).await;
@@ -183,15 +181,9 @@ pub(crate) async fn verify_counts(
             let query = PanelQuery { panel, minutes: minutes.clone(), topology, client };
             let (lower, upper) = (query.lower_bound(counts), query.upper_bound(counts));
             let response = query.send().await?;
-            let differences = match query.parse(&response) {
-                Ok(mut found) => {
-                    if !truth.results.closed {
-                        query.remove_unpaired_calls(&mut found);
-                    }
-                    compare_counts(&found, &lower, &upper)
-                }
-                Err(reason) => vec![reason],
-            };
+            let differences = query
+                .compare(&response, &lower, &upper, truth.results.closed)
+                .unwrap_or_else(|reason| vec![reason]);
             verified.findings.record(panel.name(), &response.uri, differences);
             let exact = upper.iter().filter(|(labels, most)| lower.get(*labels) == Some(most));
             verified.exact_counts.insert(panel.name(), exact.count());

@@ -7,20 +7,20 @@ use clew_workload::ServiceTopology;
 use http::Method;
 
 use super::counts::{CountBounds, CountedMetric};
-use super::slos::{SloSet, window_minutes};
-use crate::check::{ResponseDifferences, sum_samples};
-use crate::error::LoadtestError;
-use crate::fleet::promql::{
-    EDGE_LABELS, GRAPH_FAILURES, GRAPH_REQUESTS, SPAN_CALLS, TotalsByLabels, parse_totals,
+use super::slos::{SLOS_PATH, SloSet, window_minutes};
+use crate::check::promql::{
+    EDGE_LABELS, GRAPH_FAILURES, GRAPH_REQUESTS, SPAN_CALLS, TotalsByLabels, compare_counts,
+    parse_totals,
 };
-use crate::fleet::slo::SLOS_PATH;
+use crate::check::sum_samples;
+use crate::error::LoadtestError;
 use crate::target::{SecondsRange, TempoClient, TempoResponse};
 
 const SERVICE_NAME: &str = "resource.service.name";
 
 /// A query of a dashboard.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum DashboardPanel {
+pub(crate) enum DashboardPanel {
     OneService,
     AllServices,
     Errors,
@@ -45,7 +45,7 @@ impl DashboardPanel {
         ]
     }
 
-    pub(super) fn name(self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         match self {
             Self::OneService => "rate of one service",
             Self::AllServices => "rates of all services",
@@ -68,12 +68,12 @@ impl DashboardPanel {
 }
 
 /// A panel with a time range, for the first tenant of a server.
-pub(super) struct PanelQuery<'a> {
-    pub(super) panel: DashboardPanel,
+pub(crate) struct PanelQuery<'a> {
+    pub(crate) panel: DashboardPanel,
     /// Ignored by SLOs, which have their own window.
-    pub(super) minutes: RangeInclusive<u64>,
-    pub(super) topology: &'a ServiceTopology,
-    pub(super) client: &'a TempoClient,
+    pub(crate) minutes: RangeInclusive<u64>,
+    pub(crate) topology: &'a ServiceTopology,
+    pub(crate) client: &'a TempoClient,
 }
 
 pub(super) fn to_seconds(minutes: &RangeInclusive<u64>) -> SecondsRange {
@@ -81,7 +81,7 @@ pub(super) fn to_seconds(minutes: &RangeInclusive<u64>) -> SecondsRange {
 }
 
 impl PanelQuery<'_> {
-    pub(super) async fn send(&self) -> Result<TempoResponse, LoadtestError> {
+    pub(crate) async fn send(&self) -> Result<TempoResponse, LoadtestError> {
         let range = to_seconds(&self.minutes);
         let traceql = async |filter: &str| {
             let query = format!("{filter} | count_over_time() by ({SERVICE_NAME})");
@@ -104,8 +104,23 @@ impl PanelQuery<'_> {
         self.client.promql(0, &query, range.end).await
     }
 
-    /// The counts in a response, or why it is not a complete result.
-    pub(super) fn parse(&self, response: &TempoResponse) -> Result<TotalsByLabels, String> {
+    /// The counts that are out of bounds, or why the response is not a complete result. `is_closed`
+    /// means that all spans of all traces have been acknowledged.
+    pub(crate) fn compare(
+        &self,
+        response: &TempoResponse,
+        lower: &TotalsByLabels,
+        upper: &TotalsByLabels,
+        is_closed: bool,
+    ) -> Result<Vec<String>, String> {
+        let mut found = self.parse(response)?;
+        if !is_closed {
+            self.remove_unpaired_calls(&mut found);
+        }
+        Ok(compare_counts(&found, lower, upper))
+    }
+
+    fn parse(&self, response: &TempoResponse) -> Result<TotalsByLabels, String> {
         let (status, body) = (response.status, &response.body);
         match self.panel {
             DashboardPanel::Slos(slos) => slos.parse_counts(response),
@@ -118,7 +133,7 @@ impl PanelQuery<'_> {
     }
 
     /// What must be counted. Call it before the query is sent.
-    pub(super) fn lower_bound(&self, counts: &CountBounds) -> TotalsByLabels {
+    pub(crate) fn lower_bound(&self, counts: &CountBounds) -> TotalsByLabels {
         let minutes = match self.panel {
             DashboardPanel::Slos(_) => window_minutes(self.client.clock().now_unix().0),
             _ => self.minutes.clone(),
@@ -127,7 +142,7 @@ impl PanelQuery<'_> {
     }
 
     /// What may be counted. Call it after the response has arrived.
-    pub(super) fn upper_bound(&self, counts: &CountBounds) -> TotalsByLabels {
+    pub(crate) fn upper_bound(&self, counts: &CountBounds) -> TotalsByLabels {
         let minutes = match self.panel {
             DashboardPanel::Slos(_) => 0..=u64::MAX,
             _ => self.minutes.clone(),
@@ -137,7 +152,7 @@ impl PanelQuery<'_> {
 
     /// Removes the edges that exist only while one side of a call is missing: those that lead to
     /// the host of a service, or to or from a queue.
-    pub(super) fn remove_unpaired_calls(&self, found: &mut TotalsByLabels) {
+    fn remove_unpaired_calls(&self, found: &mut TotalsByLabels) {
         if self.panel.has_edges() {
             let services = self.topology.services.iter();
             let topics = services.clone().filter_map(|service| Some(&service.topic.as_ref()?.name));
@@ -167,43 +182,5 @@ impl PanelQuery<'_> {
     /// The service where most traces begin.
     fn service(&self) -> &str {
         &self.topology.services[0].name
-    }
-}
-
-/// The counts that are out of bounds. A missing series has the count 0.
-pub(crate) fn compare_counts(
-    found: &TotalsByLabels,
-    lower: &TotalsByLabels,
-    upper: &TotalsByLabels,
-) -> Vec<String> {
-    // Even exact counts have rounding errors, because they are computed as floats.
-    const ERROR_MAX: f64 = 1e-3;
-    let mut differences = ResponseDifferences::default();
-    for key in upper.keys().chain(found.keys().filter(|key| !upper.contains_key(*key))) {
-        let [value, least, most] =
-            [found, lower, upper].map(|totals| totals.get(key).copied().unwrap_or(0.0));
-        if !(least - ERROR_MAX..=most + ERROR_MAX).contains(&value) {
-            differences.add(format!("{key:?} is {value}, expected {least} to {most}"));
-        }
-    }
-    differences.into_lines()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn counts_outside_their_bounds_are_mismatches() {
-        let totals = |series: &[(&str, f64)]| -> TotalsByLabels {
-            series.iter().map(|(name, count)| (vec![(*name).to_owned()], *count)).collect()
-        };
-        let (lower, upper) = (totals(&[("a", 2.0)]), totals(&[("a", 3.0), ("b", 1.0)]));
-        let mismatches = |found| compare_counts(&totals(found), &lower, &upper).len();
-        assert_eq!(mismatches(&[("a", 2.0), ("c", 0.0)]), 0);
-        assert_eq!(mismatches(&[("a", 3.0), ("b", 1.0)]), 0);
-        assert_eq!(mismatches(&[]), 1);
-        assert_eq!(mismatches(&[("a", f64::NAN)]), 1);
-        assert_eq!(mismatches(&[("a", 1.0), ("b", 2.0), ("c", 1.0)]), 3);
     }
 }

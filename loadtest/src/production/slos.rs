@@ -2,20 +2,23 @@
 //! where most requests begin.
 
 use std::ops::RangeInclusive;
+use std::time::Duration;
 
-use clew_api::NumberOrText;
-use clew_api::slos::{SloDefinition, SlosResponse};
-use clew_workload::ServiceTopology;
+use clew_api::slos::{SloDefinition, SlosQuery, SlosResponse};
+use clew_api::{ApiQuery as _, NumberOrText};
+use clew_workload::{PRODUCTION_ENVIRONMENT, ServiceTopology};
 use http::Method;
 
 use super::counts::{CountedMetric, RequestClass, minute_of};
 use crate::check::parse_json;
+use crate::check::promql::TotalsByLabels;
 use crate::error::LoadtestError;
-use crate::fleet::promql::TotalsByLabels;
-use crate::fleet::slo::{LISTED_TIMEOUT, SLOS_PATH, listing_warnings};
-use crate::fleet::status::{require_success, wait_until};
+use crate::target::status::{require_success, wait_until};
 use crate::target::{TempoClient, TempoResponse};
 
+pub(super) const SLOS_PATH: &str = SlosQuery::PATH;
+/// How long an SLO that was set by API may take to be listed.
+const LISTED_TIMEOUT: Duration = Duration::from_secs(60);
 pub(super) const SLO_SERVICES: usize = 50;
 pub(super) const THRESHOLD_MILLIS: u64 = 100;
 /// Each round of SLOs reads this many minutes again. Spans that arrive later count within an hour.
@@ -26,7 +29,7 @@ const INDICATORS: [(&str, RequestClass); 2] =
 
 /// Two sets of SLOs that count the same requests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum SloSet {
+pub(crate) enum SloSet {
     /// Evaluated while spans arrive.
     Running,
     /// Set afterwards. Its filters differ, so the server counts anew, however late the spans were.
@@ -34,7 +37,7 @@ pub(super) enum SloSet {
 }
 
 impl SloSet {
-    fn prefix(self) -> &'static str {
+    pub(crate) fn prefix(self) -> &'static str {
         match self {
             SloSet::Running => "loadtest-running-",
             SloSet::Final => "loadtest-final-",
@@ -52,8 +55,12 @@ impl SloSet {
         })
     }
 
+    pub(crate) fn count(self, topology: &ServiceTopology) -> usize {
+        self.slos(topology).count()
+    }
+
     /// Sets the SLOs, and waits until the server lists them.
-    pub(super) async fn create(
+    pub(crate) async fn create(
         self,
         topology: &ServiceTopology,
         client: &TempoClient,
@@ -61,7 +68,7 @@ impl SloSet {
         for (name, service, good) in self.slos(topology) {
             let document = SloDefinition {
                 service: Some(service.to_owned()),
-                environment: (self == SloSet::Final).then(|| "production".to_owned()),
+                environment: (self == SloSet::Final).then(|| PRODUCTION_ENVIRONMENT.to_owned()),
                 faster_than: (good == RequestClass::Fast).then(|| format!("{THRESHOLD_MILLIS}ms")),
                 target: NumberOrText::Text("99.5".to_owned()),
                 window: Some(format!("{WINDOW_DAYS}d")),
@@ -72,12 +79,12 @@ impl SloSet {
         wait_until(client.clock(), "the SLOs to be listed", LISTED_TIMEOUT, async || {
             let counts = self.parse_counts(&client.admin(Method::GET, SLOS_PATH).await?);
             // The next query reports an error response.
-            Ok(counts.ok().is_none_or(|counts| counts.len() >= 2 * self.slos(topology).count()))
+            Ok(counts.ok().is_none_or(|counts| counts.len() >= 2 * self.count(topology)))
         })
         .await
     }
 
-    pub(super) async fn delete(
+    pub(crate) async fn delete(
         self,
         topology: &ServiceTopology,
         client: &TempoClient,
@@ -91,8 +98,14 @@ impl SloSet {
     /// The counts `good` and `total` of each SLO, or why the listing is incomplete.
     pub(super) fn parse_counts(self, response: &TempoResponse) -> Result<TotalsByLabels, String> {
         let listing: SlosResponse = parse_json(response.status, &response.body)?;
-        if let Some(warning) = listing_warnings(&listing).into_iter().next() {
-            return Err(warning);
+        if let Some(missing) = listing.partial.missing() {
+            return Err(format!("partial: {missing}"));
+        }
+        if let Some(problem) = &listing.problem {
+            return Err(format!("problem: {problem}"));
+        }
+        if let Some(warning) = listing.warnings.first() {
+            return Err(format!("unexpected warning: {warning}"));
         }
         let mut counts = TotalsByLabels::new();
         for slo in listing.slos.into_iter().filter(|slo| slo.name.starts_with(self.prefix())) {

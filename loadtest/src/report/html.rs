@@ -3,7 +3,7 @@
 use std::fmt::Write;
 
 use super::plot::{PlotLine, figure};
-use super::{LoadtestReport, read_name, to_text};
+use super::{LoadtestReport, read_name};
 use crate::measure::{IntervalStats, LatencySummary};
 
 const STYLE: &str = "
@@ -43,7 +43,7 @@ pub fn to_html(report: &LoadtestReport) -> String {
     put_latencies(&mut out, report);
     put_plots(&mut out, &report.points);
     put_queries(&mut out, report);
-    let _ = write!(out, "<h2>In full</h2><pre>{}</pre></html>", escape_html(&to_text(report)));
+    let _ = write!(out, "<h2>In full</h2><pre>{}</pre></html>", escape_html(&report.to_string()));
     out
 }
 
@@ -141,17 +141,7 @@ fn put_queries(out: &mut String, report: &LoadtestReport) {
 }
 
 fn escape_html(text: &str) -> String {
-    let mut out = String::with_capacity(text.len());
-    for c in text.chars() {
-        match c {
-            '<' => out.push_str("&lt;"),
-            '>' => out.push_str("&gt;"),
-            '&' => out.push_str("&amp;"),
-            '"' => out.push_str("&quot;"),
-            c => out.push(c),
-        }
-    }
-    out
+    text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;")
 }
 
 #[cfg(test)]

@@ -21,7 +21,10 @@ use crate::ledger::LedgerWriter;
 use crate::production::{CountIncrement, LiveCounts, increments_by_request};
 use crate::target::OtlpExporter;
 
-/// When sending ends, apart from the end of the data set. Waves are always sent whole.
+/// How many waves are generated concurrently.
+const WAVES_AHEAD: usize = 3;
+
+/// When sending ends, apart from the end of the data set. No wave is cut short.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SendLimit {
     /// At the end of the data set.
@@ -31,6 +34,9 @@ pub enum SendLimit {
     /// After this time, even if sending is behind schedule. The profile `production` is then sent
     /// in real time, on the timers of its pods.
     Time(Duration),
+    /// Only the waves of one round of a fleet are sent, and of each only the request at this
+    /// position.
+    FleetRound { round: u64, request: usize },
 }
 
 /// A request ready to be sent.
@@ -89,8 +95,6 @@ pub(super) struct WaveGenerator {
     pub(super) clock: Clock,
     pub(super) pace: SendRate,
     pub(super) send_limit: SendLimit,
-    /// How many waves are generated concurrently.
-    pub(super) generators: usize,
 }
 
 impl WaveGenerator {
@@ -112,8 +116,13 @@ impl WaveGenerator {
 
     /// Streams the waves in order, generating a few ahead.
     fn generate(&self) -> impl futures::Stream<Item = Result<EncodedWave, LoadtestError>> {
-        let generators = self.generators.max(1);
-        futures::stream::iter(0..self.data_set.waves())
+        let (waves, only_request) = match (self.send_limit, self.data_set.fleet) {
+            (SendLimit::FleetRound { round, request }, Some(fleet)) => {
+                (fleet.round_waves(&self.data_set, round), Some(request))
+            }
+            _ => (0..self.data_set.waves(), None),
+        };
+        futures::stream::iter(waves)
             .map(move |number| {
                 let (topology, data_set) = (Arc::clone(&self.topology), Arc::clone(&self.data_set));
                 let otlp = Arc::clone(&self.otlp);
@@ -121,12 +130,12 @@ impl WaveGenerator {
                 let is_counted = self.counts.is_some() && data_set.wave_tenant(number) == 0;
                 async move {
                     let generated = tasks.compute(move || {
-                        encode_wave(&topology, &data_set, &otlp, number, is_counted)
+                        encode_wave(&topology, &data_set, &otlp, number, only_request, is_counted)
                     });
                     Ok(generated.await?)
                 }
             })
-            .buffered(generators + 1)
+            .buffered(WAVES_AHEAD)
     }
 
     /// Queues requests until the limit is reached or `stopped` returns true. The schedule begins at
@@ -203,7 +212,7 @@ impl WaveGenerator {
 
     fn is_limit_reached(&self, spans: u64, start: Duration) -> bool {
         match self.send_limit {
-            SendLimit::Traces => false,
+            SendLimit::Traces | SendLimit::FleetRound { .. } => false,
             SendLimit::Spans(limit) => spans >= limit,
             SendLimit::Time(limit) => {
                 // The data set of a run in real time ends by itself.
@@ -220,6 +229,7 @@ fn encode_wave(
     data_set: &DataSet,
     otlp: &OtlpExporter,
     number: u64,
+    only_request: Option<usize>,
     is_counted: bool,
 ) -> EncodedWave {
     let wave = TraceWave::new(topology, data_set, number);
@@ -237,6 +247,9 @@ fn encode_wave(
         return EncodedWave { number, spans, batches: Vec::new(), exports: exports.collect() };
     }
     let batches = (0..wave.requests.len())
+        .filter(|&index| {
+            only_request.is_none_or(|only| only == index && !wave.requests[index].is_empty())
+        })
         .map(|index| {
             let body = wave.encode_request(topology, index);
             ExportBatch {

@@ -6,14 +6,16 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+use bytes::Bytes;
 use clew_runtime::{Clock, TaskSpawner};
 use http::StatusCode;
 use parking_lot::Mutex;
 
 use super::feed::{ExportBatch, ProbeSpan};
 use crate::check::{contains_span, contains_trace};
+use crate::error::LoadtestError;
 use crate::measure::{ReadKind, RunStats};
-use crate::target::{SecondsRange, TempoClient};
+use crate::target::{SecondsRange, TempoClient, TempoResponse};
 
 /// The maximum number of reads in flight.
 const IN_FLIGHT_MAX: usize = 256;
@@ -114,15 +116,8 @@ impl ReadProbes {
     }
 
     async fn search(self: Arc<Self>, tenant: u64, query: &'static str) {
-        match self.tempo.search(tenant, query, 20, self.range).await {
-            Ok(response) if response.status == StatusCode::OK => {
-                self.stats.record_read(ReadKind::Search, response.latency);
-            }
-            Ok(response) => {
-                self.stats.record_read_failed(&format!("search: HTTP {}", response.status))
-            }
-            Err(error) => self.stats.record_read_failed(&failure_message("search", &error)),
-        }
+        let response = self.tempo.search(tenant, query, 20, self.range).await;
+        self.record(ReadKind::Search, response);
     }
 
     async fn poll_until_found(
@@ -134,16 +129,11 @@ impl ReadProbes {
     ) {
         let mut pause = PAUSE_MIN;
         loop {
-            let (latency, found) = match kind {
-                ReadKind::FoundBySearch => self.probe_by_search(tenant, &sample).await,
-                _ => self.probe_by_id(tenant, &sample).await,
+            let found = match kind {
+                ReadKind::FoundBySearch => self.is_found_by_search(tenant, &sample).await,
+                _ => self.is_found_by_id(tenant, &sample).await,
             };
             let since = self.clock.monotonic().saturating_sub(acked);
-            if let Some(latency) = latency {
-                let plain =
-                    if kind == ReadKind::FoundById { ReadKind::ById } else { ReadKind::Search };
-                self.stats.record_read(plain, latency);
-            }
             if found {
                 self.stats.record_read(kind, since);
                 if since > self.found_within {
@@ -161,49 +151,39 @@ impl ReadProbes {
         }
     }
 
-    /// Returns the latency, unless the read failed, and whether the span was found.
-    async fn probe_by_id(&self, tenant: u64, sample: &ProbeSpan) -> (Option<Duration>, bool) {
-        match self.tempo.trace(tenant, sample.trace).await {
-            Ok(response) if response.status == StatusCode::OK => {
-                (Some(response.latency), contains_span(&response.body, sample.span))
-            }
-            Ok(response) if response.status == StatusCode::NOT_FOUND => {
-                (Some(response.latency), false)
-            }
-            Ok(response) => {
-                self.stats.record_read_failed(&format!("by id: HTTP {}", response.status));
-                (None, false)
-            }
-            Err(error) => {
-                self.stats.record_read_failed(&failure_message("by id", &error));
-                (None, false)
-            }
-        }
+    async fn is_found_by_id(&self, tenant: u64, sample: &ProbeSpan) -> bool {
+        let response = self.tempo.trace(tenant, sample.trace).await;
+        self.record(ReadKind::ById, response).is_some_and(|body| contains_span(&body, sample.span))
     }
 
-    async fn probe_by_search(&self, tenant: u64, sample: &ProbeSpan) -> (Option<Duration>, bool) {
+    async fn is_found_by_search(&self, tenant: u64, sample: &ProbeSpan) -> bool {
         let query = format!("{{ span.request.id = \"{}\" }}", sample.request_id);
-        match self.tempo.search(tenant, &query, 20, self.range).await {
-            Ok(response) if response.status == StatusCode::OK => {
-                let found = contains_trace(response.status, &response.body, sample.trace);
-                (Some(response.latency), found)
-            }
-            Ok(response) => {
-                self.stats.record_read_failed(&format!("search: HTTP {}", response.status));
-                (None, false)
-            }
-            Err(error) => {
-                self.stats.record_read_failed(&failure_message("search", &error));
-                (None, false)
-            }
-        }
+        let response = self.tempo.search(tenant, &query, 20, self.range).await;
+        self.record(ReadKind::Search, response)
+            .is_some_and(|body| contains_trace(&body, sample.trace))
     }
-}
 
-/// An error message without the URL, which differs every time.
-fn failure_message(what: &str, error: &crate::LoadtestError) -> String {
-    match error {
-        crate::LoadtestError::NoResponse { reason, .. } => format!("{what}: {reason}"),
-        error => format!("{what}: {error}"),
+    /// Records the latency or the failure of a read, and returns the body of a response with 200.
+    fn record(
+        &self,
+        kind: ReadKind,
+        response: Result<TempoResponse, LoadtestError>,
+    ) -> Option<Bytes> {
+        let is_by_id = kind == ReadKind::ById;
+        let reason = match response {
+            Ok(TempoResponse { status, body, latency, .. })
+                if status == StatusCode::OK || (is_by_id && status == StatusCode::NOT_FOUND) =>
+            {
+                self.stats.record_read(kind, latency);
+                return (status == StatusCode::OK).then_some(body);
+            }
+            Ok(response) => format!("HTTP {}", response.status),
+            // Without the URL, which differs every time.
+            Err(LoadtestError::NoResponse { reason, .. }) => reason,
+            Err(error) => error.to_string(),
+        };
+        let what = if is_by_id { "by id" } else { "search" };
+        self.stats.record_read_failed(&format!("{what}: {reason}"));
+        None
     }
 }

@@ -38,8 +38,6 @@ pub struct SendPlan {
     pub in_flight: usize,
     /// Whether all requests are generated before the first one is sent.
     pub make_ahead: bool,
-    /// How many waves are generated concurrently.
-    pub generators: usize,
     /// How long a request is retried before its result counts as unknown.
     pub retry_for: Duration,
     /// Reads per second during the load; may be zero. With reads, the profile `production` also
@@ -49,6 +47,24 @@ pub struct SendPlan {
     pub found_within: Duration,
     /// Whether requests name their tenant.
     pub tenant_header: bool,
+}
+
+impl SendPlan {
+    /// As fast as the server accepts, with 16 requests in flight and without reads.
+    pub fn new(data_set: DataSet, send_limit: SendLimit) -> SendPlan {
+        SendPlan {
+            data_set,
+            send_limit,
+            pace: SendRate::Unlimited,
+            connections: 4,
+            in_flight: 4,
+            make_ahead: false,
+            retry_for: Duration::from_secs(120),
+            reads_per_second: 0.0,
+            found_within: Duration::from_secs(1),
+            tenant_header: false,
+        }
+    }
 }
 
 /// The result of sending a data set.
@@ -70,6 +86,19 @@ pub struct RunContext<'a> {
     pub stats: Arc<RunStats>,
     /// Ends sending early, after the current wave.
     pub interrupted: Arc<AtomicBool>,
+}
+
+impl RunContext<'_> {
+    /// A run that monitors no process.
+    pub fn new(otlp: OtlpExporter, tempo: TempoClient) -> Self {
+        RunContext {
+            otlp,
+            tempo,
+            process: None,
+            stats: Arc::default(),
+            interrupted: Arc::default(),
+        }
+    }
 }
 
 /// Sends the data set according to `plan`, calling `progress` once a second.
@@ -100,7 +129,7 @@ pub async fn run(
     let (out, batches) = mpsc::channel(sender_count.min(QUEUED_REQUESTS_MAX));
     let before = process.map(ProcessMonitor::usage).transpose()?;
     let start = deps.clock.monotonic();
-    stats.start(Duration::ZERO, before);
+    stats.start(before);
     let senders = Arc::new(SenderContext {
         otlp,
         ledger_writer: Arc::clone(&ledger_writer),
@@ -172,7 +201,6 @@ fn make_feed(
         clock: deps.clock.clone(),
         pace: plan.pace,
         send_limit: plan.send_limit,
-        generators: plan.generators,
     }
 }
 

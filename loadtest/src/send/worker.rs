@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use clew_runtime::{Clock, Rng};
+use clew_runtime::{Backoff, Clock, Rng};
 use parking_lot::Mutex;
 use tokio::sync::{Mutex as AsyncMutex, mpsc};
 
@@ -12,7 +12,10 @@ use super::probe::ReadProbes;
 use crate::ledger::LedgerWriter;
 use crate::measure::RunStats;
 use crate::production::LiveCounts;
-use crate::target::{ExportOutcome, OtlpExporter, RetryingExporter};
+use crate::target::{ExportOutcome, OtlpExporter};
+
+/// The pause before a retry, unless the server names one.
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(50), Duration::from_secs(5));
 
 /// The state that all senders share.
 pub(super) struct SenderContext {
@@ -62,17 +65,25 @@ impl SenderContext {
         }
     }
 
-    /// Whether every span of the request was acknowledged in the end.
+    /// Retries as an SDK does. Returns whether every span of the request was acknowledged in the end.
     async fn deliver(&self, connection: usize, batch: &ExportBatch, lag: Duration) -> bool {
-        let SenderContext { otlp, clock, rng, retry_for, stats, .. } = self;
-        let exporter = RetryingExporter { otlp, clock, rng, retry_for: *retry_for };
-        let on_retry = |outcome: &ExportOutcome| {
-            self.record_failure(outcome);
+        let SenderContext { otlp, clock, stats, .. } = self;
+        let (first, mut failures) = (clock.monotonic(), 0);
+        let (outcome, took) = loop {
+            let sent = clock.monotonic();
+            let outcome = otlp.send(connection, batch.tenant, batch.body.clone()).await;
+            let now = clock.monotonic();
+            stats.record_failure(&outcome);
+            let has_time = now.saturating_sub(first) < self.retry_for;
+            let after = match outcome {
+                ExportOutcome::Retry { after, .. } if has_time => after,
+                ExportOutcome::Unanswered { .. } if has_time => None,
+                _ => break (outcome, now.saturating_sub(sent)),
+            };
             stats.record_retried();
+            clock.sleep(after.unwrap_or_else(|| self.jittered(BACKOFF.delay(failures)))).await;
+            failures += 1;
         };
-        let (outcome, took) =
-            exporter.deliver(connection, batch.tenant, &batch.body, on_retry).await;
-        self.record_failure(&outcome);
         match outcome {
             ExportOutcome::Acked => {
                 stats.record_acked(batch.spans, batch.bytes, took, lag);
@@ -88,15 +99,11 @@ impl SenderContext {
         outcome == ExportOutcome::Acked
     }
 
-    fn record_failure(&self, outcome: &ExportOutcome) {
-        match outcome {
-            ExportOutcome::Acked => {}
-            ExportOutcome::Rejected { spans, reason } => self.stats.record_rejected(*spans, reason),
-            ExportOutcome::Refused { reason } => self.stats.record_refused(reason),
-            ExportOutcome::Retry { after, reason } => {
-                self.stats.record_throttled(after.is_some(), reason);
-            }
-            ExportOutcome::Unanswered { reason } => self.stats.record_unanswered(reason),
-        }
+    /// A random time between half of `pause` and all of it, so that senders do not retry in
+    /// lockstep.
+    fn jittered(&self, pause: Duration) -> Duration {
+        let half = pause / 2;
+        let nanos = u64::try_from(half.as_nanos()).unwrap_or(u64::MAX);
+        half + Duration::from_nanos(self.rng.below(nanos))
     }
 }

@@ -5,7 +5,7 @@ use http::uri::PathAndQuery;
 use tonic::codec::{
     BufferSettings, Codec, CompressionEncoding, DecodeBuf, Decoder, EncodeBuf, Encoder,
 };
-use tonic::metadata::{MetadataKey, MetadataValue};
+use tonic::metadata::{MetadataKey, MetadataMap, MetadataValue};
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Request, Status};
 
@@ -25,9 +25,8 @@ impl GrpcConnection {
         address: &str,
         compression: Compression,
     ) -> Result<GrpcConnection, LoadtestError> {
-        let endpoint = Endpoint::from_shared(address.to_owned()).map_err(|error| {
-            LoadtestError::Address { address: address.to_owned(), reason: error.to_string() }
-        })?;
+        let endpoint = Endpoint::from_shared(address.to_owned())
+            .map_err(|error| LoadtestError::address(address, error))?;
         let channel = endpoint
             .tcp_nodelay(true)
             .initial_stream_window_size(1 << 20)
@@ -48,12 +47,9 @@ impl GrpcConnection {
         body: Bytes,
     ) -> ExportOutcome {
         let mut request = Request::new(body);
-        for (name, value) in headers {
-            let name = MetadataKey::from_bytes(name.to_ascii_lowercase().as_bytes());
-            let (Ok(name), Ok(value)) = (name, MetadataValue::try_from(value)) else {
-                return ExportOutcome::Refused { reason: "a header has invalid characters".into() };
-            };
-            request.metadata_mut().insert(name, value);
+        match to_metadata(headers) {
+            Ok(metadata) => *request.metadata_mut() = metadata,
+            Err(status) => return ExportOutcome::Refused { reason: status.message().to_owned() },
         }
         let mut client = self.0.clone();
         if let Err(error) = client.ready().await {
@@ -64,6 +60,20 @@ impl GrpcConnection {
             Err(status) => ExportOutcome::from_status(&status),
         }
     }
+}
+
+pub(super) fn to_metadata(
+    headers: impl Iterator<Item = (String, String)>,
+) -> Result<MetadataMap, Status> {
+    let mut metadata = MetadataMap::new();
+    for (name, value) in headers {
+        let name = MetadataKey::from_bytes(name.to_ascii_lowercase().as_bytes());
+        let (Ok(name), Ok(value)) = (name, MetadataValue::try_from(value)) else {
+            return Err(Status::invalid_argument("a header has invalid characters"));
+        };
+        metadata.insert(name, value);
+    }
+    Ok(metadata)
 }
 
 /// A codec that leaves messages as bytes.

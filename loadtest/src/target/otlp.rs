@@ -25,6 +25,7 @@ pub enum Protocol {
 }
 
 /// An OTLP client with a fixed number of connections.
+#[derive(Clone)]
 pub struct OtlpExporter {
     pool: OtlpConnections,
     compression: Compression,
@@ -32,6 +33,7 @@ pub struct OtlpExporter {
     clock: Clock,
 }
 
+#[derive(Clone)]
 enum OtlpConnections {
     Grpc(Vec<GrpcConnection>),
     Http(Vec<TargetHttpClient>),
@@ -116,8 +118,9 @@ impl OtlpExporter {
         let headers = headers.chain(own.into_iter().flatten());
         match connection.send(http::Method::POST, "/v1/traces", headers, body).await {
             Ok(response) => {
-                let retry_after = response.retry_after.as_deref();
-                ExportOutcome::from_http(response.status.as_u16(), retry_after, &response.body)
+                let retry_after = response.headers().get(http::header::RETRY_AFTER);
+                let retry_after = retry_after.and_then(|value| value.to_str().ok());
+                ExportOutcome::from_http(response.status().as_u16(), retry_after, response.body())
             }
             Err(reason) => ExportOutcome::Unanswered { reason },
         }

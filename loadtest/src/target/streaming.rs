@@ -13,10 +13,11 @@ use clew_proto::tempopb::{
 };
 use futures::TryStreamExt;
 use serde_json::{Value, json};
-use tonic::metadata::{MetadataKey, MetadataMap, MetadataValue};
+use tonic::metadata::MetadataMap;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Extensions, Request, Response, Status, Streaming};
 
+use super::grpc::to_metadata;
 use super::tempo::{GrafanaQuery, SecondsRange};
 use crate::error::LoadtestError;
 
@@ -27,9 +28,8 @@ pub(super) struct StreamingClient(Arc<(Endpoint, OnceLock<Channel>)>);
 impl StreamingClient {
     /// Connects to `address` on first use, and again after failures.
     pub(super) fn new(address: &str) -> Result<StreamingClient, LoadtestError> {
-        let endpoint = Endpoint::from_shared(address.to_owned()).map_err(|error| {
-            LoadtestError::Address { address: address.to_owned(), reason: error.to_string() }
-        })?;
+        let endpoint = Endpoint::from_shared(address.to_owned())
+            .map_err(|error| LoadtestError::address(address, error))?;
         Ok(StreamingClient(Arc::new((endpoint.tcp_nodelay(true), OnceLock::new()))))
     }
 
@@ -71,18 +71,6 @@ impl StreamingClient {
             }
         }
     }
-}
-
-fn to_metadata(headers: impl Iterator<Item = (String, String)>) -> Result<MetadataMap, Status> {
-    let mut metadata = MetadataMap::new();
-    for (name, value) in headers {
-        let name = MetadataKey::from_bytes(name.to_ascii_lowercase().as_bytes());
-        let (Ok(name), Ok(value)) = (name, MetadataValue::try_from(value)) else {
-            return Err(Status::invalid_argument("a header has invalid characters"));
-        };
-        metadata.insert(name, value);
-    }
-    Ok(metadata)
 }
 
 fn request<T>(metadata: MetadataMap, message: T) -> Request<T> {

@@ -64,7 +64,7 @@ impl GrafanaQuery {
     }
 }
 
-/// A client for the query API.
+/// A client for the query API. Requests only fail with [`LoadtestError::NoResponse`].
 #[derive(Clone)]
 pub struct TempoClient {
     client: TargetHttpClient,
@@ -123,17 +123,11 @@ impl TempoClient {
     }
 
     /// A trace by its ID, as protobuf.
-    ///
-    /// # Errors
-    /// [`LoadtestError::NoResponse`].
     pub async fn trace(&self, tenant: u64, id: TraceId) -> Result<TempoResponse, LoadtestError> {
         self.get(tenant, &format!("/api/v2/traces/{id}"), "application/protobuf").await
     }
 
     /// A TraceQL search.
-    ///
-    /// # Errors
-    /// [`LoadtestError::NoResponse`].
     pub async fn search(
         &self,
         tenant: u64,
@@ -150,9 +144,6 @@ impl TempoClient {
     }
 
     /// A TraceQL metrics query. `step` is in seconds.
-    ///
-    /// # Errors
-    /// [`LoadtestError::NoResponse`].
     pub async fn metrics(
         &self,
         tenant: u64,
@@ -193,9 +184,6 @@ impl TempoClient {
     }
 
     /// A PromQL query at a time in seconds since the epoch.
-    ///
-    /// # Errors
-    /// [`LoadtestError::NoResponse`].
     pub async fn promql(
         &self,
         tenant: u64,
@@ -208,9 +196,6 @@ impl TempoClient {
     }
 
     /// The names of attributes.
-    ///
-    /// # Errors
-    /// [`LoadtestError::NoResponse`].
     pub async fn tag_names(
         &self,
         tenant: u64,
@@ -222,9 +207,6 @@ impl TempoClient {
     }
 
     /// The values of an attribute, named as in TraceQL.
-    ///
-    /// # Errors
-    /// [`LoadtestError::NoResponse`].
     pub async fn tag_values(
         &self,
         tenant: u64,
@@ -237,17 +219,11 @@ impl TempoClient {
     }
 
     /// A request that is about the server, not its data, such as `/ready` or `/metrics`.
-    ///
-    /// # Errors
-    /// [`LoadtestError::NoResponse`].
     pub async fn admin(&self, method: Method, path: &str) -> Result<TempoResponse, LoadtestError> {
         self.send_query(method, 0, path, "*/*", None).await
     }
 
     /// Creates or replaces a document, such as an SLO.
-    ///
-    /// # Errors
-    /// [`LoadtestError::NoResponse`].
     pub async fn put_json(
         &self,
         path: &str,
@@ -281,7 +257,7 @@ impl TempoClient {
         let body = document.map_or_else(Bytes::new, |document| document.to_string().into());
         let response = async {
             let response = self.client.send(method, path, headers, body).await?;
-            Ok((response.status, response.body))
+            Ok((response.status(), response.into_body()))
         };
         self.timed(uri, response).await
     }

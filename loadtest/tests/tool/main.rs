@@ -9,17 +9,16 @@ mod stored;
 mod values;
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use clew_loadtest::check::SearchOrder;
-use clew_loadtest::measure::{RunStats, RunTotals};
+use clew_loadtest::measure::RunTotals;
 use clew_loadtest::queries::{QueryTimer, RepeatCounts, measure};
-use clew_loadtest::send::{RunContext, SendLimit, SendPlan, SendRate, run};
+use clew_loadtest::send::{RunContext, SendLimit, SendPlan, run};
 use clew_loadtest::target::{Compression, OtlpExporter, Protocol, RequestOptions, TempoClient};
 use clew_loadtest::verify::{GroundTruth, VerifyOptions, VerifyReport, verify};
 use clew_runtime::Deps;
-use clew_workload::{DataSet, GENERATOR_VERSION};
+use clew_workload::DataSet;
 
 use crate::server::{ExportBehavior, MockBug, MockServer};
 
@@ -57,17 +56,11 @@ impl TestScenario {
 
     fn data_set(&self) -> DataSet {
         DataSet {
-            generator: GENERATOR_VERSION,
             seed: 7,
-            base_unix_nanos: 1_750_000_000_000_000_000,
             interval_nanos: 5_000_000,
-            services: 20,
             concurrent_traces: self.wave_traces,
-            traces: self.traces,
             tenants: self.tenants,
-            faults: Vec::new(),
-            long_texts: false,
-            production: None,
+            ..DataSet::reference(self.traces)
         }
     }
 
@@ -92,26 +85,14 @@ impl TestScenario {
         );
         let tempo = TempoClient::new(&url, request_options, clock).unwrap();
         let plan = SendPlan {
-            data_set: self.data_set(),
-            send_limit: self.send_limit,
-            pace: SendRate::Unlimited,
             connections: 2,
             in_flight: 2,
-            make_ahead: false,
-            generators: 2,
             retry_for: Duration::from_secs(60),
-            reads_per_second: 0.0,
-            found_within: Duration::from_secs(1),
             tenant_header: self.tenants > 1,
+            ..SendPlan::new(self.data_set(), self.send_limit)
         };
-        let stats = Arc::new(RunStats::default());
-        let context = RunContext {
-            otlp: otlp.unwrap(),
-            tempo: tempo.clone(),
-            process: None,
-            stats: Arc::clone(&stats),
-            interrupted: Arc::new(AtomicBool::new(false)),
-        };
+        let context = RunContext::new(otlp.unwrap(), tempo.clone());
+        let stats = Arc::clone(&context.stats);
         let outcome = run(&plan, context, &deps, |_, _| {}).await.unwrap();
         let truth = GroundTruth::new(outcome.ledger, &deps.tasks).await.unwrap();
         LoadedMock { server, truth, tempo, totals: stats.totals(), deps }

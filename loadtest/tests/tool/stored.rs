@@ -6,26 +6,14 @@ use clew_block::{
     write_block,
 };
 use clew_model::TenantId;
-use clew_workload::{DataSet, GENERATOR_VERSION, TraceWave};
+use clew_workload::{DataSet, TraceWave};
 
 /// A minute of the benchmark, which is less than one flush.
 const TRACES: u64 = 5000;
 
 #[test]
 fn rollups_take_about_two_bytes_per_span() {
-    let data_set = DataSet {
-        generator: GENERATOR_VERSION,
-        seed: 42,
-        base_unix_nanos: 1_750_000_000_000_000_000,
-        interval_nanos: 12_000_000,
-        services: 20,
-        concurrent_traces: 64,
-        traces: TRACES,
-        tenants: 1,
-        faults: Vec::new(),
-        long_texts: false,
-        production: None,
-    };
+    let data_set = DataSet::reference(TRACES);
     let topology = data_set.topology();
     let mut table = SpanTable::new(7);
     for number in 0..data_set.waves() {

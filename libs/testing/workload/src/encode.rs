@@ -22,7 +22,7 @@ impl EncodeValue for GeneratedValue<'_> {
 }
 
 /// Appends the content of a `Span`.
-pub fn put_span(out: &mut Vec<u8>, trace: TraceId, span: &GeneratedSpan<'_>) {
+pub(crate) fn put_span(out: &mut Vec<u8>, trace: TraceId, span: &GeneratedSpan<'_>) {
     let mut writer = SpanWriter::after(std::mem::take(out), trace.0, span.span_id.0);
     writer
         .parent(span.parent.map_or([0; 8], |parent| parent.0))

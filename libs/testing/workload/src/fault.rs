@@ -4,6 +4,7 @@
 //! the RNG streams, and a data set with faults can be regenerated.
 
 use std::collections::BTreeMap;
+use std::iter::successors;
 use std::str::FromStr;
 
 use clew_model::SpanId;
@@ -232,15 +233,21 @@ impl MutableTrace<'_, '_> {
 
     /// Client spans that call a service.
     fn calls(&self, service: usize) -> Vec<usize> {
-        let positions = self.positions();
-        let visits = self.visits(service).into_iter();
-        visits
-            .filter_map(|index| positions.get(&self.trace.spans[index].parent?).copied())
-            .collect()
+        let parents = self.parents();
+        self.visits(service).into_iter().filter_map(|index| parents[index]).collect()
     }
 
-    fn positions(&self) -> BTreeMap<SpanId, usize> {
-        self.trace.spans.iter().enumerate().map(|(index, span)| (span.span_id, index)).collect()
+    /// The position of the parent of each span.
+    fn parents(&self) -> Vec<Option<usize>> {
+        let spans = &self.trace.spans;
+        let positions: BTreeMap<_, _> = spans.iter().map(|span| span.span_id).zip(0..).collect();
+        spans.iter().map(|span| positions.get(&span.parent?).copied()).collect()
+    }
+
+    /// A span, and the ancestors that wait for it. A producer does not wait for its consumer.
+    fn with_callers(&self, index: usize, parents: &[Option<usize>]) -> Vec<usize> {
+        let waits = |parent: &usize| self.trace.spans[*parent].kind != kind::PRODUCER;
+        successors(Some(index), |index| parents[*index].filter(waits)).collect()
     }
 
     fn delay_visits(
@@ -259,26 +266,13 @@ impl MutableTrace<'_, '_> {
     /// Makes a span and the ancestors that wait for it end later, and shifts the spans that follow
     /// it.
     fn delay(&mut self, index: usize, nanos: u64) {
-        let positions = self.positions();
-        let end = self.trace.spans[index].end;
-        let mut waiting = vec![false; self.trace.spans.len()];
-        let mut next = Some(index);
-        while let Some(index) = next {
-            waiting[index] = true;
-            let parent =
-                self.trace.spans[index].parent.and_then(|parent| positions.get(&parent).copied());
-            // A producer does not wait for its consumer.
-            next = parent.filter(|parent| self.trace.spans[*parent].kind != kind::PRODUCER);
-        }
+        let (parents, end) = (self.parents(), self.trace.spans[index].end);
+        let mut waiting = vec![false; parents.len()];
+        self.with_callers(index, &parents).into_iter().for_each(|index| waiting[index] = true);
         // Concurrent spans and their descendants are not delayed.
-        let above = |index: usize| {
-            let parent =
-                self.trace.spans[index].parent.and_then(|parent| positions.get(&parent).copied());
-            parent.filter(|parent| !waiting[*parent])
-        };
+        let above = |index: &usize| parents[*index].filter(|parent| !waiting[*parent]);
         let begins_later = |index: usize| {
-            let top =
-                std::iter::successors(Some(index), |index| above(*index)).last().unwrap_or(index);
+            let top = successors(Some(index), above).last().unwrap_or(index);
             self.trace.spans[top].start >= end
         };
         let later: Vec<bool> = (0..waiting.len()).map(begins_later).collect();
@@ -301,9 +295,7 @@ impl MutableTrace<'_, '_> {
 
     /// Marks a span and its callers as failed.
     fn fail(&mut self, index: usize) {
-        let positions = self.positions();
-        let mut next = Some(index);
-        while let Some(index) = next {
+        for index in self.with_callers(index, &self.parents()) {
             let span = &mut self.trace.spans[index];
             if span.status != status::ERROR {
                 span.status = status::ERROR;
@@ -314,23 +306,17 @@ impl MutableTrace<'_, '_> {
                 ];
                 span.events.push(GeneratedEvent { time: span.end, name: "exception", attributes });
             }
-            let parent = span.parent.and_then(|parent| positions.get(&parent).copied());
-            next = parent.filter(|parent| self.trace.spans[*parent].kind != kind::PRODUCER);
         }
     }
 
     /// Repeats a call with its descendants, sequentially. With `fails`, only the last attempt
     /// succeeds.
     fn repeat(&mut self, index: usize, times: u32, fails: bool) {
-        let positions = self.positions();
-        let spans = &self.trace.spans;
+        let (spans, parents) = (&self.trace.spans, self.parents());
         let caller = spans[index].parent;
-        let Some(host) = caller.and_then(|caller| positions.get(&caller).copied()) else { return };
-        let above =
-            |index: usize| spans[index].parent.and_then(|parent| positions.get(&parent).copied());
-        let is_below = |below: &usize| {
-            std::iter::successors(Some(*below), |index| above(*index)).any(|above| above == index)
-        };
+        let Some(host) = parents[index] else { return };
+        let is_below =
+            |below: &usize| successors(Some(*below), |at| parents[*at]).any(|above| above == index);
         let call: Vec<usize> = (0..spans.len()).filter(is_below).collect();
         if spans.len() + call.len() * times as usize > TRACE_SPANS_MAX {
             return;

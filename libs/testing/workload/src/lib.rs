@@ -4,6 +4,7 @@
 mod attributes;
 mod encode;
 mod fault;
+mod fleet;
 mod long_texts;
 mod production;
 mod rng;
@@ -19,8 +20,10 @@ use std::ops::Range;
 use serde::{Deserialize, Serialize};
 
 pub use self::attributes::user_name;
-pub use self::encode::put_span;
 pub use self::fault::{BAD_VERSION, FaultKind, InjectedFault, SLOW_TENANT};
+pub use self::fleet::{
+    FleetTraffic, ID_NAME_PREFIX, ID_SERVICES, INDIRECT_EDGES, fleet_service_name,
+};
 pub use self::production::{
     CollectorRequest, PodExport, ProductionTraffic, QUEUE_WAIT_NANOS_MAX, SimulatedCollector,
 };
@@ -30,7 +33,9 @@ pub use self::span::{
     GeneratedAttribute, GeneratedEvent, GeneratedLink, GeneratedSpan, GeneratedTrace,
     GeneratedValue, find,
 };
-pub use self::topology::{InstanceResource, ServiceRoute, ServiceTopology, SimulatedService};
+pub use self::topology::{
+    InstanceResource, PRODUCTION_ENVIRONMENT, ServiceRoute, ServiceTopology, SimulatedService,
+};
 pub use self::wave::{REQUEST_SPANS_MAX, REQUEST_SPANS_MIN, TraceWave};
 
 /// Must be incremented whenever the same parameters give different bytes.
@@ -89,10 +94,13 @@ pub struct DataSet {
     /// Present in the profile `production`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub production: Option<ProductionTraffic>,
+    /// Present in a fleet, which has limits and a file of its own.
+    #[serde(skip)]
+    pub fleet: Option<FleetTraffic>,
 }
 
 impl DataSet {
-    /// The reference workload at a fixed time, for tests.
+    /// The reference workload at a fixed time. Other data sets state how they differ from it.
     pub fn reference(traces: u64) -> DataSet {
         DataSet {
             generator: GENERATOR_VERSION,
@@ -106,6 +114,7 @@ impl DataSet {
             faults: Vec::new(),
             long_texts: false,
             production: None,
+            fleet: None,
         }
     }
 
@@ -148,6 +157,9 @@ impl DataSet {
 
     /// The simulated system that produces the traces.
     pub fn topology(&self) -> ServiceTopology {
+        if let Some(fleet) = self.fleet {
+            return fleet.topology(self.seed, self.services);
+        }
         let mut topology = ServiceTopology::new(self.seed, self.services);
         if let Some(traffic) = self.production {
             topology.scale_out(self.seed, traffic.pods);

@@ -80,14 +80,46 @@ pub(crate) fn draw(
     start: u64,
     queue_wait: Option<u64>,
 ) -> Vec<PlannedSpan> {
+    let service = topology.entries[rng.skewed(topology.entries.len())];
+    let route = rng.skewed(topology.services[service].routes.len());
     let mut shape =
         TraceShapeBuilder { topology, rng, nodes: Vec::with_capacity(size), hosts: Vec::new() };
-    shape.add_root(start, size);
+    shape.add_root(service, route, start, size);
     while shape.nodes.len() < size {
         shape.grow(size - shape.nodes.len());
     }
     if let Some(wait) = queue_wait {
         shape.add_continuation(wait);
+    }
+    shape.add_failures();
+    shape.nodes
+}
+
+/// A request to one route of a service, which calls the selected ones of its dependencies. These are
+/// numbered from zero: its database, its cache, its topic, and then its callees.
+pub(crate) fn draw_visit(
+    topology: &ServiceTopology,
+    rng: &mut WorkloadRng,
+    service: usize,
+    route: usize,
+    start: u64,
+    is_called: impl Fn(u64) -> bool,
+) -> Vec<PlannedSpan> {
+    let mut shape = TraceShapeBuilder { topology, rng, nodes: Vec::new(), hosts: Vec::new() };
+    shape.add_root(service, route, start, 1);
+    if is_called(0) {
+        shape.add_query(0, 1);
+    }
+    if is_called(1) {
+        shape.add_child(0, SpanRole::Cache, 0);
+    }
+    if is_called(2) {
+        shape.add_message(0);
+    }
+    for (dependency, &callee) in (3..).zip(&topology.services[service].callees) {
+        if is_called(dependency) {
+            shape.add_call(0, callee);
+        }
     }
     shape.add_failures();
     shape.nodes
@@ -107,10 +139,7 @@ impl TraceShapeBuilder<'_> {
         clippy::cast_sign_loss,
         reason = "seconds in nanoseconds"
     )]
-    fn add_root(&mut self, start: u64, size: usize) {
-        let entries = &self.topology.entries;
-        let service = entries[self.rng.skewed(entries.len())];
-        let choice = self.rng.skewed(self.topology.services[service].routes.len());
+    fn add_root(&mut self, service: usize, choice: usize, start: u64, size: usize) {
         let millis = 40.0 * (0.9 * self.rng.normal()).exp() * (1.0 + size as f64 / 40.0);
         let duration = (millis.clamp(0.2, 120_000.0) * 1e6) as u64;
         self.nodes.push(PlannedSpan {
@@ -133,7 +162,10 @@ impl TraceShapeBuilder<'_> {
         let service = &self.topology.services[self.nodes[host].service];
         let deep = self.nodes[host].depth >= DEPTH_MAX;
         match self.rng.below(100) {
-            0..45 if spans_left >= 2 && !deep && !service.callees.is_empty() => self.add_call(host),
+            0..45 if spans_left >= 2 && !deep && !service.callees.is_empty() => {
+                let callee = service.callees[self.rng.skewed(service.callees.len())];
+                self.add_call(host, callee);
+            }
             45..70 if service.database.is_some() => self.add_query(host, spans_left),
             70..78 if service.cache => self.add_child(host, SpanRole::Cache, 0),
             78..84 if spans_left >= 2 && !deep && service.topic.is_some() => self.add_message(host),
@@ -145,9 +177,7 @@ impl TraceShapeBuilder<'_> {
     }
 
     /// Adds a client span and its server span.
-    fn add_call(&mut self, host: usize) {
-        let callees = &self.topology.services[self.nodes[host].service].callees;
-        let peer = callees[self.rng.skewed(callees.len())];
+    fn add_call(&mut self, host: usize, peer: usize) {
         let choice = self.rng.skewed(self.topology.services[peer].routes.len());
         self.add_child(host, SpanRole::Client, choice);
         let client = self.nodes.len() - 1;

@@ -8,8 +8,10 @@ use super::span::{GeneratedAttribute, GeneratedValue};
 use super::vocabulary::{LANGUAGES, NAMESPACES, NOUNS, REGIONS, ROLES, ZONES};
 
 /// The RNG stream of the topology. Waves use the streams from zero upwards.
-const TOPOLOGY_STREAM: u64 = u64::MAX;
+pub(crate) const TOPOLOGY_STREAM: u64 = u64::MAX;
 const PODS_STREAM: u64 = u64::MAX - 3;
+/// The environment of all instances, except some of a fleet.
+pub const PRODUCTION_ENVIRONMENT: &str = "production";
 
 /// A system of services.
 #[derive(Debug)]
@@ -49,7 +51,7 @@ pub struct SimulatedService {
 }
 
 /// An operation of a service.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct ServiceRoute {
     /// The HTTP method.
     pub method: &'static str,
@@ -108,7 +110,7 @@ pub struct Topic {
 }
 
 impl Topic {
-    fn new(name: String, consumer: usize) -> Topic {
+    pub(crate) fn new(name: String, consumer: usize) -> Topic {
         let (publish_name, process_name) = (format!("publish {name}"), format!("process {name}"));
         Topic { name, publish_name, process_name, consumer }
     }
@@ -119,6 +121,7 @@ impl Topic {
 pub struct InstanceResource {
     /// Position of the service.
     pub service: usize,
+    pub environment: &'static str,
     pub attributes: Vec<GeneratedAttribute<'static>>,
     /// The encoded `Resource` message.
     pub bytes: Vec<u8>,
@@ -175,12 +178,7 @@ impl ServiceTopology {
         attributes.retain(|(name, _)| *name != key);
         attributes.push((key, value));
         let bytes = encode_resource(&attributes);
-        let resource = InstanceResource {
-            service: first.service,
-            attributes,
-            bytes,
-            clock_skew: first.clock_skew,
-        };
+        let resource = InstanceResource { attributes, bytes, ..*first };
         self.resources.push(resource);
     }
 
@@ -283,7 +281,7 @@ fn make_routes(rng: &mut WorkloadRng, index: usize, package: &str) -> Vec<Servic
         .collect()
 }
 
-fn make_database(rng: &mut WorkloadRng, noun: &str, namespace: &str) -> Database {
+pub(crate) fn make_database(rng: &mut WorkloadRng, noun: &str, namespace: &str) -> Database {
     let (system, port) = *rng.pick(&[
         ("postgresql", 5432),
         ("postgresql", 5432),
@@ -337,7 +335,7 @@ fn make_resource(
         ("service.namespace", NAMESPACES[index % NAMESPACES.len()].into()),
         ("service.version", format!("{}.{}.{}", index % 4 + 1, index % 17, patch).into()),
         ("service.instance.id", uuid(rng).into()),
-        ("deployment.environment.name", "production".into()),
+        ("deployment.environment.name", PRODUCTION_ENVIRONMENT.into()),
         ("k8s.pod.name", format!("{}-{suffix:05x}-{instance}", service.name).into()),
         ("k8s.node.name", format!("node-{node:02}.{region}").into()),
         ("host.name", format!("ip-10-3-{node}-{}", 10 + instance).into()),
@@ -359,7 +357,13 @@ fn make_resource(
     #[allow(clippy::cast_possible_wrap, reason = "at most ten million")]
     let off = rng.below(10_000_001) as i64 - 5_000_000;
     let clock_skew = if rng.chance(100) { off } else { 0 };
-    InstanceResource { service: index, attributes, bytes, clock_skew }
+    InstanceResource {
+        service: index,
+        environment: PRODUCTION_ENVIRONMENT,
+        attributes,
+        bytes,
+        clock_skew,
+    }
 }
 
 /// A version 4 UUID.

@@ -32,13 +32,18 @@ pub struct TraceWave<'w> {
     pub number: u64,
     pub traces: Vec<GeneratedTrace<'w>>,
     /// For each request, the spans it carries: (trace, span) positions. In the profile
-    /// `production`, these are the exports of pods, which a collector combines.
+    /// `production`, these are the exports of pods, which a collector combines. A fleet has two:
+    /// the second has the spans that are held back, and either may be empty.
     pub requests: Vec<Vec<(usize, usize)>>,
 }
 
 impl<'w> TraceWave<'w> {
     /// Generates wave `number` of `data_set`.
     pub fn new(topology: &'w ServiceTopology, data_set: &DataSet, number: u64) -> TraceWave<'w> {
+        if let Some(fleet) = data_set.fleet {
+            let (traces, requests) = fleet.generate_wave(topology, data_set, number);
+            return TraceWave { number, traces, requests: requests.into() };
+        }
         let mut rng = WorkloadRng::new(data_set.seed, number);
         let mut last_producer = None;
         let mut last_start = 0;

@@ -1,9 +1,9 @@
 //! Finds an exact match with as many results as a text search has, to compare their costs.
 
 use super::answers::parse_rows;
-use super::queries::quote_traceql;
 use super::session::ClickHouseSession;
 use crate::error::LoadtestError;
+use crate::expect::quote_traceql;
 
 /// Attributes whose values are in anything from one trace to all of them.
 const KEYS: [&str; 7] = [

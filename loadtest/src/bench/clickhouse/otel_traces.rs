@@ -96,11 +96,7 @@ pub(super) async fn load_table(
     for batch in 0..data_set.waves().div_ceil(WAVES_PER_INSERT) {
         let waves = batch * WAVES_PER_INSERT..data_set.waves().min((batch + 1) * WAVES_PER_INSERT);
         let (data_set, path) = (data_set.clone(), path.clone());
-        let written = tasks.compute(move || std::fs::write(path, encode_rows(&data_set, waves)));
-        written.await?.map_err(|error| LoadtestError::File {
-            path: file.clone(),
-            reason: error.to_string(),
-        })?;
+        tasks.compute(move || crate::files::write(&path, encode_rows(&data_set, waves))).await??;
         cost.insert_cpu_seconds += insert_columns(session, &file).await?.as_secs_f64();
     }
     for table in TABLES {

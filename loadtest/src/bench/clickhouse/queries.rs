@@ -8,6 +8,7 @@ use clew_workload::{DataSet, TraceWave, WorkloadRng};
 use super::report::CpuTarget;
 use super::session::quote_sql;
 use super::terms::{SearchTerms, TextField, has_id};
+use crate::expect::quote_traceql;
 
 /// The number of traces that Grafana asks for.
 const NEWEST: usize = 20;
@@ -303,11 +304,6 @@ fn metrics_queries() -> [(&'static str, ComparedQuery); 2] {
 fn like_pattern(term: &str) -> String {
     let escaped = term.replace('\\', r"\\").replace('%', r"\%").replace('_', r"\_");
     quote_sql(&format!("%{escaped}%"))
-}
-
-/// `text` as a string literal of TraceQL.
-pub(super) fn quote_traceql(text: &str) -> String {
-    format!("\"{}\"", text.replace('\\', r"\\").replace('"', "\\\""))
 }
 
 #[cfg(test)]

@@ -5,8 +5,7 @@ use std::fmt;
 use clew_workload::DataSet;
 use serde::Serialize;
 
-use crate::bench::REFERENCE_TRACES;
-use crate::bench::table::format_number;
+use crate::bench::table::{format_number, put_size_note};
 
 /// The share of ClickHouse's CPU time that a text search may take.
 const TEXT_RATIO_MAX: f64 = 0.2;
@@ -161,12 +160,7 @@ impl fmt::Display for ClickHouseReport {
              the others: a ratio of at most {SCAN_RATIO_MAX} to ClickHouse, aiming at \
              {SCAN_RATIO_AIM}"
         )?;
-        if self.data_set.traces != REFERENCE_TRACES {
-            writeln!(
-                f,
-                "the goals are for {REFERENCE_TRACES} traces, but this run had another number"
-            )?;
-        }
+        put_size_note(f, self.data_set.traces)?;
         for failure in self.classes.iter().filter_map(|class| class.failure.as_ref()) {
             writeln!(f, "{}: {}: {}", failure.verdict(), failure.traceql, failure.reason)?;
         }

@@ -2,8 +2,8 @@
 
 use super::answers::parse_rows;
 use super::session::SqlResult;
+use crate::check::promql::TotalsByLabels;
 use crate::drilldown::RootCounts;
-use crate::fleet::promql::TotalsByLabels;
 use crate::target::SecondsRange;
 
 const ROOT_SPANS: &str = "FROM otel_traces WHERE ParentSpanId = ''";

@@ -8,15 +8,11 @@ mod faults;
 mod incident;
 mod shop;
 
-use std::collections::BTreeMap;
-use std::sync::Arc;
-
 use clew_model::UnixNanos;
 use clew_model::otlp::Signal;
-use clew_model::otlp::writer::encode_request;
 use clew_model::time::{HOUR_MINUTES, MINUTE_NANOS};
 
-use self::encoder::{ShopEncoder, ShopRecord};
+use self::encoder::{ShopEncoder, ShopRecord, encode_by_resource};
 pub use self::incident::{IncidentTraffic, ShopIncident};
 use super::{RandomSystem, Scenario};
 use crate::WorkloadRng;
@@ -53,13 +49,8 @@ impl DemoTraffic {
             self.next_minute = minute + 1;
         }
         [Signal::Traces, Signal::Logs].map(|signal| {
-            let mut by_resource: BTreeMap<Arc<[u8]>, Vec<Vec<u8>>> = BTreeMap::new();
-            for record in self.pending.extract_if(.., |of| of.signal == signal && of.end <= now.0) {
-                by_resource.entry(record.resource).or_default().push(record.bytes);
-            }
-            // A request of logs has the same field numbers as one of spans.
-            let requests = by_resource.iter().map(|(resource, all)| encode_request(resource, all));
-            Vec::from_iter(requests).concat()
+            let ended = self.pending.extract_if(.., |of| of.signal == signal && of.end <= now.0);
+            encode_by_resource(ended.map(|record| (record.resource, record.bytes)))
         })
     }
 

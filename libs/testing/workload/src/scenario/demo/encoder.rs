@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use clew_model::otlp::view::{kind, status};
-use clew_model::otlp::writer::{EncodeValue as _, SpanWriter, encode_resource};
+use clew_model::otlp::writer::{EncodeValue as _, SpanWriter, encode_request, encode_resource};
 use clew_model::otlp::{AnyValueView, Signal};
 use clew_model::wire::{put_bytes_field, put_fixed64_field, put_varint_field};
 use serde_json::json;
@@ -203,12 +203,7 @@ impl<'a> ShopEncoder<'a> {
         let stack = format!(
             "{class}: {message}{at}{frame}{at}Handler.handle(Handler.java:73){FRAMEWORK_FRAMES}"
         );
-        let values = [("type", class), ("message", message), ("stacktrace", &stack)];
-        out.event(
-            time,
-            "exception",
-            values.map(|(key, value)| (format!("exception.{key}"), value)),
-        );
+        put_exception(out, time, class, message, &stack);
         message
     }
 
@@ -261,6 +256,27 @@ impl<'a> ShopEncoder<'a> {
         };
         Arc::clone(self.resources.entry((span.node, span.replica)).or_insert_with(encode))
     }
+}
+
+/// One request with encoded spans or log records, which have the same field numbers. Each comes
+/// after its resource.
+pub(super) fn encode_by_resource<R: AsRef<[u8]> + Ord, B: AsRef<[u8]>>(
+    records: impl Iterator<Item = (R, B)>,
+) -> Vec<u8> {
+    let mut by_resource: BTreeMap<R, Vec<B>> = BTreeMap::new();
+    records.for_each(|(resource, bytes)| by_resource.entry(resource).or_default().push(bytes));
+    by_resource.iter().flat_map(|(resource, all)| encode_request(resource.as_ref(), all)).collect()
+}
+
+pub(super) fn put_exception(
+    out: &mut SpanWriter,
+    time: u64,
+    class: &str,
+    message: &str,
+    stack: &str,
+) {
+    let values = [("type", class), ("message", message), ("stacktrace", stack)];
+    out.event(time, "exception", values.map(|(key, value)| (format!("exception.{key}"), value)));
 }
 
 pub(super) fn attribute_name(name: &'static str, is_old: bool) -> &'static str {

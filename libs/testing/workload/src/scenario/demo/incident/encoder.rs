@@ -5,10 +5,12 @@ use std::sync::Arc;
 
 use clew_model::otlp::AnyValueView;
 use clew_model::otlp::view::{kind, status};
-use clew_model::otlp::writer::{SpanWriter, encode_request, encode_resource};
+use clew_model::otlp::writer::{NO_ATTRIBUTES, SpanWriter, encode_resource};
 use clew_model::time::{MINUTE_NANOS, SECOND_NANOS};
 
-use super::super::encoder::{FRAMEWORK_FRAMES, ShopEncoder, attribute_name};
+use super::super::encoder::{
+    FRAMEWORK_FRAMES, ShopEncoder, attribute_name, encode_by_resource, put_exception,
+};
 use super::fault::{ExceptionTemplate, ROLLOUT_SECONDS, ShopEffect, ShopFault};
 use super::system::{INDEX, WAIT, WORK};
 use super::{IncidentTraffic, RequestStream, ShopIncident};
@@ -89,21 +91,11 @@ impl<'a> IncidentEncoder<'a> {
     }
 
     pub(super) fn finish(self) -> IncidentTraffic {
-        let requests = self.spans.chunks(REQUEST_SPANS).map(|spans| {
-            let mut by_resource: BTreeMap<&[u8], Vec<&Vec<u8>>> = BTreeMap::new();
-            for (resource, span) in spans {
-                by_resource.entry(&resource[..]).or_default().push(span);
-            }
-            Vec::from_iter(
-                by_resource.into_iter().map(|(resource, all)| encode_request(resource, all)),
-            )
-            .concat()
-        });
-        IncidentTraffic {
-            requests: requests.collect(),
-            spans: self.spans.len(),
-            affected: self.affected,
-        }
+        let IncidentEncoder { spans, affected, .. } = self;
+        let requests = spans
+            .chunks(REQUEST_SPANS)
+            .map(|spans| encode_by_resource(spans.iter().map(|(resource, span)| (resource, span))));
+        IncidentTraffic { requests: requests.collect(), spans: spans.len(), affected }
     }
 
     /// Returns the start of each span.
@@ -146,7 +138,7 @@ impl<'a> IncidentEncoder<'a> {
             let start = origin + span.start + to_nanos(skew) - to_nanos(-skew);
             let (end, mut out) = (start + span.nanos, SpanWriter::new(trace_id, id));
             if is_linked {
-                out.link(parent.trace_id, parent.id, std::iter::empty::<(&str, &str)>());
+                out.link(parent.trace_id, parent.id, NO_ATTRIBUTES);
             } else {
                 out.parent(parent.id);
             }
@@ -220,12 +212,7 @@ impl<'a> IncidentEncoder<'a> {
             .replace("{id}", &format!("{:016x}", self.ids.bits()));
         let stack =
             format!("{class}: {message}\n\tat {}{FRAMEWORK_FRAMES}", frames.join("\n\tat "));
-        let values = [
-            ("exception.type", class),
-            ("exception.message", &message),
-            ("exception.stacktrace", &stack),
-        ];
-        out.event(time, "exception", values);
+        put_exception(out, time, class, &message, &stack);
         message
     }
 

@@ -8,9 +8,9 @@ use http::{Method, StatusCode};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use super::tempo::{TempoClient, TempoResponse};
 use crate::error::LoadtestError;
 use crate::measure::metric_total;
-use crate::target::{TempoClient, TempoResponse};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// Only a guard against hanging: merging a large fleet takes minutes on a slow machine.
@@ -55,7 +55,7 @@ pub(crate) fn require_success(response: TempoResponse) -> Result<TempoResponse, 
 }
 
 /// The text of `/metrics`.
-pub(super) async fn scrape(client: &TempoClient) -> Result<String, LoadtestError> {
+pub(crate) async fn scrape(client: &TempoClient) -> Result<String, LoadtestError> {
     let response = require_success(client.admin(Method::GET, "/metrics").await?)?;
     Ok(String::from_utf8_lossy(&response.body).into_owned())
 }
@@ -78,7 +78,7 @@ pub(crate) async fn stored_totals(client: &TempoClient) -> Result<StoredTotals, 
 }
 
 /// Flushes all heads, retrying while a shard has no leader.
-pub(super) async fn flush(client: &TempoClient, clock: &Clock) -> Result<(), LoadtestError> {
+pub(crate) async fn flush(client: &TempoClient, clock: &Clock) -> Result<(), LoadtestError> {
     wait_until(clock, "a flush", FLUSH_TIMEOUT, async || {
         let response = client.admin(Method::POST, "/flush").await?;
         match response.status {
@@ -115,7 +115,7 @@ pub(crate) async fn wait_for_compaction(
 
 /// Waits until the rollups of all hours and days are merged: for two rounds with nothing left to
 /// do, because the first may have started with an outdated view of the catalog.
-pub(super) async fn wait_for_merged_rollups(
+pub(crate) async fn wait_for_merged_rollups(
     client: &TempoClient,
     clock: &Clock,
 ) -> Result<(), LoadtestError> {
@@ -131,7 +131,7 @@ pub(super) async fn wait_for_merged_rollups(
 }
 
 /// Waits until no block has spans any more.
-pub(super) async fn wait_for_expiry(
+pub(crate) async fn wait_for_expiry(
     client: &TempoClient,
     clock: &Clock,
 ) -> Result<(), LoadtestError> {

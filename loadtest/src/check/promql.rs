@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use http::StatusCode;
 use serde::Deserialize;
 
-use crate::check::{ResponseDifferences, parse_json};
+use super::mismatch::{ResponseDifferences, parse_json};
 
 pub(crate) const SPAN_CALLS: &str = "traces_spanmetrics_calls_total";
 pub(crate) const GRAPH_REQUESTS: &str = "traces_service_graph_request_total";
@@ -16,16 +16,16 @@ pub(crate) const EDGE_LABELS: &[&str] = &["client", "server", "connection_type"]
 pub(crate) type TotalsByLabels = BTreeMap<Vec<String>, f64>;
 
 /// A query that sums the increase of a counter, with its expected result.
-pub(super) struct PromqlCheck {
+pub(crate) struct PromqlCheck {
     /// A short name for reports.
-    pub(super) subject: &'static str,
-    pub(super) selector: String,
-    pub(super) labels: &'static [&'static str],
-    pub(super) expected: TotalsByLabels,
+    pub(crate) subject: &'static str,
+    pub(crate) selector: String,
+    pub(crate) labels: &'static [&'static str],
+    pub(crate) expected: TotalsByLabels,
     /// The relative error that values may have.
-    pub(super) tolerance: f64,
+    pub(crate) tolerance: f64,
     /// The service that a warning must name. Any other warning is a mismatch.
-    pub(super) warning_about: Option<String>,
+    pub(crate) warning_about: Option<String>,
 }
 
 #[derive(Deserialize)]
@@ -56,7 +56,7 @@ fn parse_complete(status: StatusCode, body: &[u8]) -> Result<Vec<InstantSampleBo
 }
 
 /// The number of series in a complete response.
-pub(super) fn count_series(status: StatusCode, body: &[u8]) -> Result<usize, String> {
+pub(crate) fn count_series(status: StatusCode, body: &[u8]) -> Result<usize, String> {
     Ok(parse_complete(status, body)?.len())
 }
 
@@ -74,9 +74,28 @@ pub(crate) fn parse_totals(
     Ok(totals)
 }
 
+/// The counts that are out of bounds. A missing series has the count 0.
+pub(crate) fn compare_counts(
+    found: &TotalsByLabels,
+    lower: &TotalsByLabels,
+    upper: &TotalsByLabels,
+) -> Vec<String> {
+    // Even exact counts have rounding errors, because they are computed as floats.
+    const ERROR_MAX: f64 = 1e-3;
+    let mut differences = ResponseDifferences::default();
+    for key in upper.keys().chain(found.keys().filter(|key| !upper.contains_key(*key))) {
+        let [value, least, most] =
+            [found, lower, upper].map(|totals| totals.get(key).copied().unwrap_or(0.0));
+        if !(least - ERROR_MAX..=most + ERROR_MAX).contains(&value) {
+            differences.add(format!("{key:?} is {value}, expected {least} to {most}"));
+        }
+    }
+    differences.into_lines()
+}
+
 impl PromqlCheck {
     /// The differences from the expected result. A series with the value 0 equals a missing one.
-    pub(super) fn compare(&self, status: StatusCode, body: &[u8]) -> Vec<String> {
+    pub(crate) fn compare(&self, status: StatusCode, body: &[u8]) -> Vec<String> {
         let response: InstantQueryBody = match parse_json(status, body) {
             Ok(response) => response,
             Err(reason) => return vec![reason],
@@ -99,17 +118,13 @@ impl PromqlCheck {
                 differences.add(format!("{metric:?} appears more than once"));
             }
         }
-        let unexpected = found.keys().filter(|key| !self.expected.contains_key(*key));
-        for key in self.expected.keys().chain(unexpected) {
-            let [value, expected] =
-                [&found, &self.expected].map(|totals| totals.get(key).copied().unwrap_or(0.0));
-            // Even exact counts have rounding errors, because they are computed as floats.
-            let error_max = expected * (self.tolerance + 1e-9) + 1e-6;
-            if value.is_nan() || (value - expected).abs() > error_max {
-                differences.add(format!("{key:?} is {value}, expected {expected}"));
-            }
-        }
-        differences.into_lines()
+        let [lower, upper] = [1.0 - self.tolerance, 1.0 + self.tolerance].map(|factor| {
+            self.expected
+                .iter()
+                .map(|(key, value)| (key.clone(), value * factor))
+                .collect::<TotalsByLabels>()
+        });
+        [differences.into_lines(), compare_counts(&found, &lower, &upper)].concat()
     }
 }
 
@@ -158,5 +173,19 @@ mod tests {
         assert_eq!(count_differences(&series, &["shop has IDs"], None), 1);
         assert_eq!(count_differences(&series, &["a block is missing"], Some("shop")), 1);
         assert_eq!(count_differences(&series, &[], Some("shop")), 1);
+    }
+
+    #[test]
+    fn counts_outside_their_bounds_are_mismatches() {
+        let totals = |series: &[(&str, f64)]| -> TotalsByLabels {
+            series.iter().map(|(name, count)| (vec![(*name).to_owned()], *count)).collect()
+        };
+        let (lower, upper) = (totals(&[("a", 2.0)]), totals(&[("a", 3.0), ("b", 1.0)]));
+        let mismatches = |found| compare_counts(&totals(found), &lower, &upper).len();
+        assert_eq!(mismatches(&[("a", 2.0), ("c", 0.0)]), 0);
+        assert_eq!(mismatches(&[("a", 3.0), ("b", 1.0)]), 0);
+        assert_eq!(mismatches(&[]), 1);
+        assert_eq!(mismatches(&[("a", f64::NAN)]), 1);
+        assert_eq!(mismatches(&[("a", 1.0), ("b", 2.0), ("c", 1.0)]), 3);
     }
 }
