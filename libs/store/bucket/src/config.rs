@@ -333,6 +333,13 @@ pub(crate) fn is_loopback(endpoint: &str) -> bool {
 mod tests {
     use super::*;
 
+    /// Why the settings of an S3 bucket are refused after a change.
+    fn message(change: impl FnOnce(&mut BucketConfig)) -> String {
+        let mut config = BucketConfig::from_url("s3://traces");
+        change(&mut config);
+        config.validate().unwrap_err().to_string()
+    }
+
     #[test]
     fn urls_are_parsed() {
         let parsed = |url| BucketConfig::from_url(url).parse_url();
@@ -352,11 +359,6 @@ mod tests {
 
     #[test]
     fn wrong_settings_are_named_with_what_is_allowed() {
-        let message = |change: fn(&mut BucketConfig)| {
-            let mut config = BucketConfig::from_url("s3://traces");
-            change(&mut config);
-            config.validate().unwrap_err().to_string()
-        };
         for (url, part) in [
             ("", "a path, file:///path"),
             ("ftp://x", "s3://bucket/prefix"),
@@ -397,11 +399,6 @@ mod tests {
 
     #[test]
     fn encryption_is_checked() {
-        let message = |change: fn(&mut BucketConfig)| {
-            let mut config = BucketConfig::from_url("s3://traces");
-            change(&mut config);
-            config.validate().unwrap_err().to_string()
-        };
         let key = "bucket.sse_customer_key: ";
         assert_eq!(
             message(|c| c.sse_kms_key_id = "alias/clew".to_owned()),
@@ -420,9 +417,7 @@ mod tests {
             c.sse_customer_key = key.to_owned().into();
         };
         for invalid in ["hush", "aHVzaA==", &"A".repeat(44), &"A".repeat(64)] {
-            let mut config = BucketConfig::from_url("s3://traces");
-            with_key(&mut config, invalid);
-            let error = config.validate().unwrap_err().to_string();
+            let error = message(|config| with_key(config, invalid));
             assert_eq!(error, format!("{key}invalid value \"<secret>\": use 32 bytes in base64"));
         }
         let mut config = BucketConfig::from_url("s3://traces");
@@ -435,9 +430,8 @@ mod tests {
             let error = config.validate().unwrap_err().to_string();
             assert!(error.contains("use https://"), "{error}");
         }
-        let kms = |c: &mut BucketConfig| c.sse = Encryption::Kms;
-        let mut config = BucketConfig::from_url("s3://traces");
-        kms(&mut config);
+        let mut config =
+            BucketConfig { sse: Encryption::Kms, ..BucketConfig::from_url("s3://traces") };
         config.sse_bucket_key = true;
         config.sse_kms_key_id = "arn:aws:kms:eu-central-1:111122223333:key/1234".to_owned();
         assert_eq!(config.validate(), Ok(()));

@@ -288,9 +288,7 @@ mod tests {
     fn cloud_buckets_open_without_being_reached() {
         let deps = Deps::system(1);
         let time = ServerTime::new(&deps.clock);
-        let connect = |config: &BucketConfig, deps: &Deps, open_disk: DiskOpenMode| {
-            connect(config, deps, open_disk, &time)
-        };
+        let connect = |config: &BucketConfig| connect(config, &deps, DiskBackend::open, &time);
         let s3 = BucketConfig {
             endpoint: "http://127.0.0.1:9".to_owned(),
             access_key_id: "id".to_owned(),
@@ -298,24 +296,24 @@ mod tests {
             region: "eu-central-1".to_owned(),
             ..BucketConfig::from_url("s3://traces/prefix")
         };
-        assert!(connect(&s3, &deps, DiskBackend::open).is_ok());
+        assert!(connect(&s3).is_ok());
         let az = BucketConfig {
             account_name: "account".to_owned(),
             account_key: "c2VjcmV0".to_owned().into(),
             ..BucketConfig::from_url("az://traces")
         };
-        assert!(connect(&az, &deps, DiskBackend::open).is_ok());
-        assert!(connect(&BucketConfig::from_url("gs://traces"), &deps, DiskBackend::open).is_ok());
+        assert!(connect(&az).is_ok());
+        assert!(connect(&BucketConfig::from_url("gs://traces")).is_ok());
         let gs = BucketConfig {
             endpoint: "https://storage-private.p.googleapis.com/".to_owned(),
             ..BucketConfig::from_url("gs://traces")
         };
-        assert!(connect(&gs, &deps, DiskBackend::open).is_ok());
+        assert!(connect(&gs).is_ok());
         let gs = BucketConfig {
             service_account_path: "/nowhere/at/all.json".to_owned(),
             ..BucketConfig::from_url("gs://traces")
         };
-        let error = connect(&gs, &deps, DiskBackend::open).err().unwrap().to_string();
+        let error = connect(&gs).err().unwrap().to_string();
         assert!(error.starts_with("bucket.url: cannot use gs://traces"), "{error}");
     }
 }

@@ -113,14 +113,8 @@ mod tests {
         // A merged block has no flush to compare, and an end time that the catalog raised still
         // matches.
         let merged = BlockIdentity { flush: None, ..identity };
-        assert!(
-            merged
-                .check(&BlockFooter {
-                    origin: BlockOrigin { shard: 3, ..BlockOrigin::default() },
-                    ..footer()
-                })
-                .is_ok()
-        );
+        let origin = BlockOrigin { shard: 3, ..BlockOrigin::default() };
+        assert!(merged.check(&BlockFooter { origin, ..footer() }).is_ok());
         let block = TenantBlock { max_time: UnixNanos(100), ..block.clone() };
         let raised = BlockIdentity { block: &block, ..identity };
         assert!(raised.check(&BlockFooter { max_end: 50, ..footer() }).is_ok());

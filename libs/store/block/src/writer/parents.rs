@@ -47,6 +47,7 @@ pub(super) fn locate_parent(
 mod tests {
     use clew_model::otlp::view::kind;
 
+    use super::ParentLocation::{Elsewhere, Root, Row};
     use super::*;
 
     fn span(id: u8, parent: u8, kind: i32, resource: u32) -> PositionedSpan<'static> {
@@ -72,15 +73,7 @@ mod tests {
     #[test]
     fn parents_are_found_by_id() {
         let spans = [span(1, 0, 1, 0), span(2, 1, 1, 0), span(3, 9, 1, 0), span(4, 4, 1, 0)];
-        assert_eq!(
-            parents(&spans),
-            [
-                ParentLocation::Root,
-                ParentLocation::Row(10),
-                ParentLocation::Elsewhere,
-                ParentLocation::Elsewhere
-            ]
-        );
+        assert_eq!(parents(&spans), [Root, Row(10), Elsewhere, Elsewhere]);
     }
 
     #[test]
@@ -91,14 +84,6 @@ mod tests {
             span(2, 1, 1, 1),
             span(3, 1, 1, 0),
         ];
-        assert_eq!(
-            parents(&spans),
-            [
-                ParentLocation::Root,
-                ParentLocation::Row(10),
-                ParentLocation::Row(11),
-                ParentLocation::Row(10)
-            ]
-        );
+        assert_eq!(parents(&spans), [Root, Row(10), Row(11), Row(10)]);
     }
 }

@@ -1,23 +1,18 @@
 //! A damaged block causes an error, never a panic or a different result.
 
 use bytes::Bytes;
-use clew_block::{
-    Block, BlockError, BlockFooter, SectionKind, SpanTable, TablePrefix, write_block,
-};
+use clew_block::{Block, BlockError, BlockFooter, SectionKind};
 use clew_model::ErrorKind;
 use clew_model::trace::Trace;
 use clew_traceql::plan::{AttributeScope, FieldCondition, Intrinsic, ScopedField, ValuePredicate};
 use proptest::prelude::*;
 
 use crate::golden::small_batches;
-use crate::round_trip::{OPTIONS, meta, open};
+use crate::round_trip::{OPTIONS, build_table, flush, open, slice};
 use crate::spans::traces_data;
 
 fn block() -> Bytes {
-    let mut table = SpanTable::new(1);
-    table.push(&traces_data(&small_batches())).unwrap();
-    let rows = [TablePrefix { table: &table, rows_max: u32::MAX }];
-    Bytes::from(write_block(&rows, &OPTIONS, meta()).unwrap())
+    flush(&build_table(&[traces_data(&small_batches())]), &OPTIONS)
 }
 
 /// Everything a reader can get out of a block.
@@ -57,8 +52,7 @@ fn verify_sections(bytes: &Bytes) -> Result<(), BlockError> {
             continue;
         }
         if let Ok(range) = block.footer().section_range(kind) {
-            let [start, end] = [range.start, range.end].map(|at| usize::try_from(at).unwrap());
-            block.verify_section(kind, &bytes.slice(start..end))?;
+            block.verify_section(kind, &slice(bytes, &range))?;
         }
     }
     Ok(())

@@ -1,10 +1,9 @@
 //! A block written by the first release, which every later one must open.
 
 use std::collections::BTreeSet;
-use std::ops::Range;
 
 use bytes::Bytes;
-use clew_block::{Block, BlockOptions, ParentLocation, SpanTable, TablePrefix, write_block};
+use clew_block::{Block, BlockOptions, ParentLocation};
 use clew_model::semconv::CountingRules;
 use clew_model::trace::Trace;
 use clew_rollup::{Rollup, RollupOptions, RollupSelection, RollupSeries, SeriesFamily};
@@ -12,7 +11,7 @@ use clew_traceql::plan::{AttributeScope, FieldCondition, Intrinsic, ScopedField,
 use clew_traceql::value::{SpanStatus, Static};
 
 use crate::naive::merged;
-use crate::round_trip::{OPTIONS, meta, open};
+use crate::round_trip::{OPTIONS, build_table, flush, open, slice};
 use crate::spans::{AttributeValue, Batch, TestAttributes, TestSpan, traces_data};
 
 /// Blocks from each revision of the writer: the first, then with external parent IDs, an index
@@ -84,12 +83,10 @@ pub(crate) fn small_batches() -> Vec<Batch> {
     ]
 }
 
-fn write_small_batches(options: &BlockOptions) -> Vec<u8> {
-    let mut table = SpanTable::new(99);
-    table.push(&traces_data(&small_batches())).unwrap();
+fn write_small_batches(options: &BlockOptions) -> Bytes {
+    let mut table = build_table(&[traces_data(&small_batches())]);
     table.mark_split(1);
-    let rows = [TablePrefix { table: &table, rows_max: u32::MAX }];
-    write_block(&rows, options, meta()).unwrap()
+    flush(&table, options)
 }
 
 #[test]
@@ -112,15 +109,13 @@ fn the_ids_of_absent_parents_are_there_since_they_are_written() {
     assert!(absent[1..].iter().all(|later| *later == known), "{absent:?}");
 }
 
-fn section(golden: &'static [u8], range: Option<Range<u64>>) -> Bytes {
-    let range = range.unwrap();
-    let [start, end] = [range.start, range.end].map(|at| usize::try_from(at).unwrap());
-    Bytes::from_static(&golden[start..end])
+fn rollup_section(block: &Bytes) -> Bytes {
+    slice(block, &Block::open(block).unwrap().rollup_range().unwrap())
 }
 
 fn read_rollup(golden: &'static [u8]) -> Rollup {
-    let block = open(&Bytes::from_static(golden)).unwrap().block;
-    block.read_rollup(&section(golden, block.rollup_range()), &RollupSelection::ALL).unwrap().0
+    let block = open(&golden.into()).unwrap().block;
+    block.read_rollup(&rollup_section(&golden.into()), &RollupSelection::ALL).unwrap().0
 }
 
 #[test]
@@ -142,15 +137,7 @@ fn assert_readable(golden: &'static [u8]) {
         let ordinal = opened.search.traces().find(&trace.id).unwrap();
         assert_eq!(opened.search.traces().get(ordinal).unwrap().summary(), trace.summary());
     }
-    let rows = |field, test| {
-        opened
-            .search
-            .lookup(&FieldCondition { field, test })
-            .unwrap()
-            .rows
-            .iter()
-            .collect::<Vec<_>>()
-    };
+    let rows = |field, test| opened.search.lookup(&FieldCondition { field, test }).unwrap().rows;
     let code = ScopedField::Attribute(AttributeScope::Span, "http.status_code".into());
     assert_eq!(rows(code, ValuePredicate::Equals(Static::Float(201.0))).len(), 1);
     let status = ScopedField::Intrinsic(Intrinsic::Status);
@@ -164,11 +151,6 @@ fn assert_readable(golden: &'static [u8]) {
 /// Other tests make blocks of earlier releases with these rules, so the rollups must be theirs.
 #[test]
 fn earlier_rules_give_the_rollups_that_were_stored() {
-    let rollup_section = |bytes: &[u8]| {
-        let range = Block::open(&Bytes::copy_from_slice(bytes)).unwrap().rollup_range().unwrap();
-        let [start, end] = [range.start, range.end].map(|at| usize::try_from(at).unwrap());
-        bytes[start..end].to_vec()
-    };
     let v1 = RollupOptions::DEFAULT.with_rules(CountingRules::V1);
     for (rollup, span_sizes, golden) in [
         (RollupOptions::legacy(false), false, GOLDEN[6]),
@@ -176,7 +158,7 @@ fn earlier_rules_give_the_rollups_that_were_stored() {
         (v1, true, SPAN_SIZES),
     ] {
         let options = BlockOptions { rollup: Some(rollup), span_sizes, nesting: false, ..OPTIONS };
-        assert_eq!(rollup_section(&write_small_batches(&options)), rollup_section(golden));
+        assert_eq!(rollup_section(&write_small_batches(&options)), rollup_section(&golden.into()));
     }
 }
 
@@ -193,15 +175,8 @@ fn assert_same_bytes(written: &[u8], golden: &[u8]) {
 #[test]
 fn version_3_has_a_value_dictionary() {
     let rollup = Some(RollupOptions::DEFAULT.with_rules(CountingRules::V2));
-    assert_same_bytes(
-        &write_small_batches(&BlockOptions {
-            text_index: false,
-            rollup,
-            verified_roots: false,
-            ..OPTIONS
-        }),
-        VERSION_3,
-    );
+    let options = BlockOptions { text_index: false, rollup, verified_roots: false, ..OPTIONS };
+    assert_same_bytes(&write_small_batches(&options), VERSION_3);
     let (block, stored) = Block::open_without_resources(&Bytes::from_static(VERSION_3)).unwrap();
     let (_, values) = block.read_resources(&stored).unwrap();
     assert!(values.memory_bytes() > 300, "every page has the attribute `long`");

@@ -2,30 +2,16 @@
 //! byte-identical to a block written from those spans.
 
 use bytes::Bytes;
-use clew_block::{
-    Block, BlockMerger, BlockOptions, BlockWriter, MergeStep, SpanTable, TablePrefix, TraceFlags,
-    write_block,
-};
+use clew_block::{Block, BlockMerger, BlockOptions, BlockWriter, MergeStep, SpanTable, TraceFlags};
 use clew_model::wire::{put_bytes_field, put_fixed32_field, put_fixed64_field, put_varint_field};
 use clew_model::{Trace, TraceId};
 use clew_test_features::sampled_cases;
 use proptest::prelude::*;
 
 use crate::naive::merged;
-use crate::round_trip::{OPTIONS, meta, open, slice};
-use crate::spans::message;
-use crate::spans::{Batch, batches, traces_data};
-
-/// Pages that hold several traces.
-const WIDE: BlockOptions = BlockOptions {
-    page_level: 1,
-    page_bytes: 6_000,
-    rollup: Some(clew_rollup::RollupOptions::DEFAULT),
-    text_index: true,
-    span_sizes: true,
-    nesting: true,
-    verified_roots: true,
-    conflict_marks: false,
+use crate::round_trip::{OPTIONS, encode_batches, flush, meta, open, slice, write_traces};
+use crate::spans::{
+    AttributeValue, attribute_field, bare_traces_data, batches, message, traces_data,
 };
 
 fn build_block_with(buffer: &Bytes, split: bool, options: &BlockOptions) -> Bytes {
@@ -36,8 +22,7 @@ fn build_block_with(buffer: &Bytes, split: bool, options: &BlockOptions) -> Byte
             table.mark_split(trace);
         }
     }
-    let rows = TablePrefix { table: &table, rows_max: u32::MAX };
-    Bytes::from(write_block(&[rows], options, meta()).unwrap())
+    flush(&table, options)
 }
 
 fn build_block(buffer: &Bytes, split: bool) -> Bytes {
@@ -101,22 +86,8 @@ fn merge(blocks: &[Bytes], keep: impl Fn(&TraceId) -> bool) -> MergeOutcome {
     merge_with(blocks, keep, &OPTIONS)
 }
 
-/// Writes a block from decoded traces.
-fn write_with(traces: &[Trace], split: &[TraceId], options: &BlockOptions) -> Bytes {
-    let mut writer = BlockWriter::new(options, meta(), 3).unwrap();
-    for trace in traces {
-        let flags = TraceFlags { split: split.contains(&trace.id), ..TraceFlags::default() };
-        writer.push_trace(trace, flags).unwrap();
-    }
-    Bytes::from(writer.finish().unwrap())
-}
-
 fn write(traces: &[Trace]) -> Bytes {
-    write_with(traces, &[], &OPTIONS)
-}
-
-fn encode_batches(batches: &[Batch]) -> Vec<Bytes> {
-    batches.chunks(2).map(traces_data).collect()
+    write_traces(traces, &[], &OPTIONS)
 }
 
 proptest! {
@@ -180,30 +151,25 @@ proptest! {
         parts in proptest::collection::vec(batches(), 1..4), which: u8, marked: bool,
         wide_in: bool, wide_out: bool,
     ) {
-        let options = |wide| if wide { WIDE } else { OPTIONS };
+        // Wide pages hold several traces.
+        let options = |wide| if wide { BlockOptions { page_bytes: 6_000, ..OPTIONS } } else { OPTIONS };
         let blocks: Vec<Bytes> = parts
             .iter()
             .map(|batches| build_block_with(&traces_data(batches), marked, &options(wide_in)))
             .collect();
         let keep = |id: &TraceId| (id.0[15] ^ which) & 7 != 0;
         let MergeOutcome { traces, split, written, .. } = merge_with(&blocks, keep, &options(wide_out));
-        let fresh = write_with(&traces, &split, &options(wide_out));
+        let fresh = write_traces(&traces, &split, &options(wide_out));
         prop_assert!(written == fresh, "the blocks differ");
         // Merge the copied block once more.
         let MergeOutcome { written, .. } = merge_with(&[written], |_| true, &options(wide_in));
-        prop_assert!(written == write_with(&traces, &split, &options(wide_in)), "the blocks differ");
+        prop_assert!(written == write_traces(&traces, &split, &options(wide_in)), "the blocks differ");
     }
 }
 
 /// A span with every field that OTLP has, in its usual form.
 fn full_span(trace: u8, id: u8) -> Vec<u8> {
-    let attribute = |key: &str, value: &[u8]| {
-        message(|out| {
-            put_bytes_field(out, 1, key.as_bytes());
-            put_bytes_field(out, 2, value);
-        })
-    };
-    let text = |text: &str| message(|out| put_bytes_field(out, 1, text.as_bytes()));
+    let text = |text: &str| AttributeValue::Text(text.to_owned());
     let start = 1_750_000_000_000_000_000 + u64::from(id) * 1_000;
     message(|out| {
         put_bytes_field(out, 1, &[trace; 16]);
@@ -216,25 +182,21 @@ fn full_span(trace: u8, id: u8) -> Vec<u8> {
         put_varint_field(out, 6, 1 + u64::from(id % 5));
         put_fixed64_field(out, 7, start);
         put_fixed64_field(out, 8, start + 70_000 * u64::from(trace));
-        put_bytes_field(out, 9, &attribute("few", &text(["a", "b"][usize::from(id % 2)])));
-        put_bytes_field(out, 9, &attribute("many", &text(&format!("{trace:02x}{id:02x}beef"))));
-        put_bytes_field(out, 9, &attribute("long", &text(&"l".repeat(100 + usize::from(id)))));
-        put_bytes_field(out, 9, &attribute("true", &message(|out| put_varint_field(out, 2, 1))));
-        let number = (u64::from(id) << (id % 60)).wrapping_neg();
-        put_bytes_field(
-            out,
-            9,
-            &attribute("int", &message(|out| put_varint_field(out, 3, number))),
-        );
-        let double = (f64::from(id) / 3.0).to_bits();
-        let double = message(|out| put_fixed64_field(out, 4, double));
-        put_bytes_field(out, 9, &attribute("double", &double));
+        let attributes = [
+            ("few", text(["a", "b"][usize::from(id % 2)])),
+            ("many", text(&format!("{trace:02x}{id:02x}beef"))),
+            ("long", text(&"l".repeat(100 + usize::from(id)))),
+            ("true", AttributeValue::Bool(true)),
+            ("int", AttributeValue::Int((i64::from(id) << (id % 60)).wrapping_neg())),
+            ("double", AttributeValue::Double(f64::from(id) / 3.0)),
+        ];
+        out.extend(attributes.iter().flat_map(|(key, value)| attribute_field(9, key, value)));
         put_varint_field(out, 10, u64::from(id) * 100);
         for at in 0..id % 3 {
             let event = message(|out| {
                 put_fixed64_field(out, 1, start + u64::from(at));
                 put_bytes_field(out, 2, format!("event {at}").as_bytes());
-                put_bytes_field(out, 3, &attribute("few", &text("in an event")));
+                out.extend(attribute_field(3, "few", &text("in an event")));
                 put_varint_field(out, 4, u64::from(at));
             });
             put_bytes_field(out, 11, &event);
@@ -255,20 +217,14 @@ fn full_span(trace: u8, id: u8) -> Vec<u8> {
 #[test]
 fn every_field_is_copied() {
     let block = |traces: std::ops::Range<u8>| {
-        let spans = message(|out| {
-            for trace in traces {
-                (1..40).for_each(|id| put_bytes_field(out, 2, &full_span(trace, id)));
-            }
-        });
-        let resource_spans = message(|out| put_bytes_field(out, 2, &spans));
-        let data = message(|out| put_bytes_field(out, 1, &resource_spans));
-        build_block_with(&Bytes::from(data), false, &BlockOptions::default())
+        let spans = traces.flat_map(|trace| (1..40).map(move |id| full_span(trace, id)));
+        build_block_with(&bare_traces_data(&Vec::from_iter(spans)), false, &BlockOptions::default())
     };
     let blocks = [block(1..40), block(40..80), block(80..83)];
     let options = BlockOptions { page_bytes: 64 << 10, ..BlockOptions::default() };
     let outcome = merge_with(&blocks, |_| true, &options);
     assert_eq!((outcome.stored, outcome.traces.len()), (82, 82));
-    assert!(outcome.written == write_with(&outcome.traces, &[], &options), "the blocks differ");
+    assert!(outcome.written == write_traces(&outcome.traces, &[], &options), "the blocks differ");
     for (trace, number) in outcome.traces.iter().zip(1..) {
         for (span, id) in trace.spans.iter().zip(1..) {
             assert_eq!(span.bytes, full_span(number, id));

@@ -3,17 +3,14 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use clew_block::{
-    Block, BlockSearcher, IndexPart, OpenIndexPart, PartCache, RowColumns, SpanTable, StepGrid,
-    TablePrefix, write_block,
-};
+use clew_block::{Block, BlockSearcher, IndexPart, OpenIndexPart, PartCache, RowColumns, StepGrid};
 use clew_model::otlp::writer::{NO_ATTRIBUTES, SpanWriter, encode_request};
 use clew_traceql::plan::{AttributeScope, FieldCondition, Intrinsic, ScopedField, ValuePredicate};
 use clew_traceql::value::Static;
 use proptest::prelude::*;
 
 use crate::conditions::{condition, field};
-use crate::round_trip::{OPTIONS, OpenedBlock, meta, open, slice};
+use crate::round_trip::{OPTIONS, OpenedBlock, build_table, flush, open, slice};
 use crate::spans::{batches, traces_data};
 
 struct EmptyPartCache;
@@ -24,22 +21,14 @@ impl PartCache for EmptyPartCache {
     }
 }
 
-fn build_block(table: &SpanTable) -> Bytes {
-    let rows = [TablePrefix { table, rows_max: u32::MAX }];
-    Bytes::from(write_block(&rows, &OPTIONS, meta()).unwrap())
-}
-
-fn lazy_searcher(block: &Block) -> BlockSearcher {
-    block.search_lazily(Arc::new(EmptyPartCache)).unwrap()
-}
-
 /// Repeats `work` until no index part is missing. Returns its output and the parts that were
 /// loaded.
 pub(crate) fn run_until_loaded<R>(
     (block, bytes): (&Block, &Bytes),
     work: impl Fn(&BlockSearcher) -> R,
 ) -> (R, Vec<IndexPart>) {
-    let (search, mut needed) = (lazy_searcher(block), Vec::new());
+    let search = block.search_lazily(Arc::new(EmptyPartCache)).unwrap();
+    let mut needed = Vec::new();
     loop {
         let output = work(&search);
         let absent = search.take_missing_parts();
@@ -76,9 +65,7 @@ proptest! {
         batches in batches(), conditions in proptest::collection::vec(condition(), 1..6),
         field in field(),
     ) {
-        let mut table = SpanTable::new(7);
-        table.push(&traces_data(&batches)).unwrap();
-        let bytes = build_block(&table);
+        let bytes = flush(&build_table(&[traces_data(&batches)]), &OPTIONS);
         let OpenedBlock { block, search, .. } = open(&bytes).unwrap();
         let at = (&block, &bytes);
         for condition in conditions {
@@ -113,35 +100,29 @@ fn linking_trace(trace: u8, to: &[u8]) -> Bytes {
 
 #[test]
 fn spans_are_found_by_the_trace_that_they_link_to() {
-    let mut table = SpanTable::new(7);
-    for (trace, to) in [(1u8, &[9u8, 8][..]), (2, &[]), (3, &[9]), (4, &[7])] {
-        table.push(&linking_trace(trace, to)).unwrap();
-    }
-    let bytes = build_block(&table);
+    let links = [(1u8, &[9u8, 8][..]), (2, &[]), (3, &[9]), (4, &[7])];
+    let table = build_table(&links.map(|(trace, to)| linking_trace(trace, to)));
+    let bytes = flush(&table, &OPTIONS);
     let OpenedBlock { block, search, .. } = open(&bytes).unwrap();
     for (linked, rows) in [(9u8, vec![0, 2]), (8, vec![0]), (7, vec![3]), (1, vec![])] {
         let text = format!("{linked:02x}").repeat(16);
         let test = ValuePredicate::Equals(Static::String(text.into()));
         let condition =
             FieldCondition { field: ScopedField::Intrinsic(Intrinsic::LinkTraceId), test };
-        let found = |search: &BlockSearcher| {
-            search.lookup(&condition).unwrap().rows.iter().collect::<Vec<_>>()
-        };
+        let found = |search: &BlockSearcher| search.lookup(&condition).unwrap().rows.to_vec();
         assert_eq!(found(&search), rows, "{linked}");
         assert_eq!(
             run_until_loaded((&block, &bytes), found),
             (rows.clone(), vec![IndexPart::Links])
         );
-        let from_table = table.lookup(&condition, 3).unwrap().rows.iter().collect::<Vec<_>>();
+        let from_table = table.lookup(&condition, 3).unwrap().rows.to_vec();
         assert_eq!(from_table, rows.into_iter().filter(|row| *row < 3).collect::<Vec<_>>());
     }
 }
 
 #[test]
 fn a_value_that_is_not_there_takes_no_posting_lists() {
-    let mut table = SpanTable::new(7);
-    table.push(&traces_data(&crate::golden::small_batches())).unwrap();
-    let bytes = build_block(&table);
+    let bytes = flush(&build_table(&[traces_data(&crate::golden::small_batches())]), &OPTIONS);
     let block = Block::open(&bytes).unwrap();
     let needed = |name: &str, value: &str| {
         let field = ScopedField::Attribute(AttributeScope::Span, name.into());

@@ -2,12 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use clew_block::SpanTable;
 use clew_traceql::plan::{AttributeScope, FieldCondition, Prefilter, ScopedField, ValuePredicate};
 use clew_traceql::value::Static;
 
 use crate::rare::{numbers, span};
-use crate::round_trip::{build_block, open};
+use crate::round_trip::{build_block, build_table, open};
 use crate::spans::{AttributeValue, Batch, traces_data};
 
 const PODS: u64 = 300;
@@ -16,12 +15,7 @@ fn pod(n: u64) -> Batch {
     let labels = [("service.name", n % 50), ("zone", n % 3), ("region", 0), ("pod", n)];
     let text =
         |(name, value): (&str, u64)| (name.to_owned(), AttributeValue::Text(value.to_string()));
-    Batch {
-        resource: labels.map(text).into(),
-        schema_url: String::new(),
-        scope: Default::default(),
-        spans: vec![span(n)],
-    }
+    Batch { resource: labels.map(text).into(), spans: vec![span(n)], ..Batch::default() }
 }
 
 fn equals(name: &str, text: &str) -> Prefilter {
@@ -33,8 +27,7 @@ fn equals(name: &str, text: &str) -> Prefilter {
 
 #[test]
 fn conditions_are_combined_for_each_resource() {
-    let mut table = SpanTable::new(3);
-    table.push(&traces_data(&Vec::from_iter((0..PODS).map(pod)))).unwrap();
+    let table = build_table(&[traces_data(&Vec::from_iter((0..PODS).map(pod)))]);
     let block = open(&build_block(&[&table])).unwrap().search;
     let check = |conditions: &[&Prefilter], passes: fn(&u64) -> bool, exact: bool| {
         let found = block.lookup_resources(conditions).unwrap();

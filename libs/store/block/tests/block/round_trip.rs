@@ -6,7 +6,7 @@ use std::ops::ControlFlow;
 use bytes::Bytes;
 use clew_block::{
     Block, BlockMeta, BlockOptions, BlockOrigin, BlockSearcher, BlockWriter, CompactionMeta,
-    IndexedTagValue, LookupResult, ParentLocation, SearchSections, SpanPage, SpanTable,
+    IndexedTagValue, LookupResult, PageEntry, ParentLocation, SearchSections, SpanPage, SpanTable,
     TablePrefix, TraceFlags, pack, write_block,
 };
 use clew_model::otlp::SpanView;
@@ -19,7 +19,7 @@ use proptest::prelude::*;
 
 use crate::conditions::{condition, field};
 use crate::naive::{FieldValue, evaluate, merged, values};
-use crate::spans::{Batch, batches, traces_data};
+use crate::spans::{Batch, bare_traces_data, batches, traces_data};
 
 /// Small pages, so that traces spread over several.
 pub(crate) const OPTIONS: BlockOptions = BlockOptions {
@@ -67,15 +67,11 @@ pub(crate) fn open(bytes: &Bytes) -> Result<OpenedBlock, clew_block::BlockError>
     };
     let mut search = block.search(&sections)?;
     block.add_text_index(&mut search, &slice(bytes, &block.text_index_range()))?;
-    let pages = block
-        .pages()
-        .entries()
-        .iter()
-        .enumerate()
-        .map(|(at, entry)| {
-            block.page(at, &slice(bytes, &entry.bytes), &slice(bytes, &entry.columns))
-        })
-        .collect::<Result<_, _>>()?;
+    let read_page = |(at, entry): (usize, &PageEntry)| {
+        block.page(at, &slice(bytes, &entry.bytes), &slice(bytes, &entry.columns))
+    };
+    let pages =
+        block.pages().entries().iter().enumerate().map(read_page).collect::<Result<_, _>>()?;
     Ok(OpenedBlock { block, search, pages })
 }
 
@@ -101,9 +97,37 @@ pub(crate) fn encode_batches(batches: &[Batch]) -> Vec<Bytes> {
 }
 
 pub(crate) fn build_block(tables: &[&SpanTable]) -> Bytes {
-    let rows: Vec<_> =
-        tables.iter().map(|table| TablePrefix { table, rows_max: u32::MAX }).collect();
-    Bytes::from(write_block(&rows, &OPTIONS, meta()).unwrap())
+    let rows = Vec::from_iter(tables.iter().map(|table| TablePrefix { table, rows_max: u32::MAX }));
+    write_block(&rows, &OPTIONS, meta()).unwrap().into()
+}
+
+pub(crate) fn flush(table: &SpanTable, options: &BlockOptions) -> Bytes {
+    write_block(&[TablePrefix { table, rows_max: u32::MAX }], options, meta()).unwrap().into()
+}
+
+/// Writes a block from decoded traces, of which some are marked as split.
+pub(crate) fn write_traces(traces: &[Trace], split: &[TraceId], options: &BlockOptions) -> Bytes {
+    let mut writer = BlockWriter::new(options, meta(), 3).unwrap();
+    for trace in traces {
+        let flags = TraceFlags { split: split.contains(&trace.id), ..TraceFlags::default() };
+        writer.push_trace(trace, flags).unwrap();
+    }
+    writer.finish().unwrap().into()
+}
+
+/// The batches as a table, as a block and as merged traces.
+fn store(batches: &[Batch]) -> (SpanTable, OpenedBlock, Vec<Trace>) {
+    let buffers = encode_batches(batches);
+    let table = build_table(&buffers);
+    let opened = open(&flush(&table, &OPTIONS)).unwrap();
+    (table, opened, merged(&buffers))
+}
+
+fn summarized_rows<'a>(traces: &'a [Trace], summaries: &'a [TraceSummary]) -> SummarizedRows<'a> {
+    let traces = traces.iter().zip(summaries);
+    traces
+        .flat_map(|(trace, summary)| trace.spans.iter().map(move |span| (span, summary)))
+        .collect()
 }
 
 /// Rows with their traces' summaries, in order.
@@ -244,14 +268,9 @@ proptest! {
         batches in batches(), conditions in proptest::collection::vec(condition(), 1..20),
         cut in 0u32..30,
     ) {
-        let buffers = encode_batches(&batches);
-        let table = build_table(&buffers);
-        let opened = open(&build_block(&[&table])).unwrap();
-        let traces = merged(&buffers);
+        let (table, opened, traces) = store(&batches);
         let summaries: Vec<TraceSummary> = traces.iter().map(Trace::summary).collect();
-        let rows: SummarizedRows<'_> = traces.iter().zip(&summaries)
-            .flat_map(|(trace, summary)| trace.spans.iter().map(move |span| (span, summary)))
-            .collect();
+        let rows = summarized_rows(&traces, &summaries);
         for condition in &conditions {
             check_lookup(&opened.search.lookup(condition).unwrap(), &rows, condition, "block")?;
         }
@@ -277,14 +296,9 @@ proptest! {
 
     #[test]
     fn tags_are_those_of_the_spans(batches in batches(), field in field(), within: u64) {
-        let buffers = encode_batches(&batches);
-        let table = build_table(&buffers);
-        let opened = open(&build_block(&[&table])).unwrap();
-        let traces = merged(&buffers);
+        let (table, opened, traces) = store(&batches);
         let summaries: Vec<TraceSummary> = traces.iter().map(Trace::summary).collect();
-        let rows: SummarizedRows<'_> = traces.iter().zip(&summaries)
-            .flat_map(|(trace, summary)| trace.spans.iter().map(move |span| (span, summary)))
-            .collect();
+        let rows = summarized_rows(&traces, &summaries);
         let is_selected = |row: usize| row < 64 && within >> row & 1 == 1;
         let some: SummarizedRows<'_> = rows.iter().enumerate()
             .filter(|(row, _)| is_selected(*row)).map(|(_, row)| *row).collect();
@@ -317,10 +331,7 @@ proptest! {
 
     #[test]
     fn names_are_those_of_the_spans(batches in batches()) {
-        let buffers = encode_batches(&batches);
-        let table = build_table(&buffers);
-        let opened = open(&build_block(&[&table])).unwrap();
-        let traces = merged(&buffers);
+        let (table, opened, traces) = store(&batches);
         for scope in [AttributeScope::Span, AttributeScope::Resource, AttributeScope::Event, AttributeScope::Link, AttributeScope::Instrumentation] {
             let found: BTreeSet<String> = opened.search.tag_names(Some(scope)).unwrap().iter()
                 .map(|name| name.name.to_string()).collect();
@@ -342,11 +353,7 @@ proptest! {
         let table = build_table(&buffers);
         let from_tables = build_block(&[&table]);
         let traces = merged(&buffers);
-        let mut writer = BlockWriter::new(&OPTIONS, meta(), 7).unwrap();
-        for trace in &traces {
-            writer.push_trace(trace, TraceFlags::default()).unwrap();
-        }
-        let from_traces = Bytes::from(writer.finish().unwrap());
+        let from_traces = write_traces(&traces, &[], &OPTIONS);
         let kept: usize = traces.iter().map(|trace| trace.spans.len()).sum();
         if kept == table.row_count() as usize {
             prop_assert_eq!(&from_traces, &from_tables);
@@ -361,11 +368,9 @@ proptest! {
 
     #[test]
     fn parents_match_the_unshared_trace(batches in batches()) {
-        let buffers = encode_batches(&batches);
-        let table = build_table(&buffers);
-        let opened = open(&build_block(&[&table])).unwrap();
+        let (_, opened, traces) = store(&batches);
         let mut first = 0u32;
-        for trace in merged(&buffers) {
+        for trace in traces {
             let mut shown = trace.clone();
             shown.unshare_span_ids();
             let views: Vec<_> =
@@ -461,17 +466,8 @@ fn objects_pack_tenants_in_order() {
 
 #[test]
 fn damaged_spans_are_left_out_and_damaged_batches_refused() {
-    use clew_model::wire::put_bytes_field;
-    let nest = |inner: &[u8], number| {
-        let mut out = Vec::new();
-        put_bytes_field(&mut out, number, inner);
-        out
-    };
-    let mut scope_spans = Vec::new();
-    for span in [&b"\x0a\x05x"[..], b"", &some_batches()[0].spans[0].encode()] {
-        put_bytes_field(&mut scope_spans, 2, span);
-    }
-    let body = Bytes::from(nest(&nest(&scope_spans, 2), 1));
+    let intact = some_batches()[0].spans[0].encode();
+    let body = bare_traces_data(&[b"\x0a\x05x".to_vec(), Vec::new(), intact]);
     let mut table = SpanTable::new(1);
     let pushed = table.push(&body).unwrap();
     assert_eq!((pushed.rejected, pushed.rows, pushed.new_traces), (2, 0..1, 0..1));

@@ -1,6 +1,7 @@
 //! Random spans as OTLP bytes, from small pools so that everything collides.
 
 use bytes::Bytes;
+use clew_model::otlp::writer::encode_request;
 use clew_model::wire::{put_bytes_field, put_fixed64_field, put_varint_field};
 use proptest::collection::vec;
 use proptest::prelude::*;
@@ -21,7 +22,7 @@ pub(crate) enum AttributeValue {
 
 pub(crate) type TestAttributes = Vec<(String, AttributeValue)>;
 
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct TestSpan {
     pub(crate) trace: u8,
     pub(crate) id: u8,
@@ -37,7 +38,7 @@ pub(crate) struct TestSpan {
     pub(crate) links: Vec<TestAttributes>,
 }
 
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct Batch {
     pub(crate) resource: TestAttributes,
     pub(crate) schema_url: String,
@@ -51,6 +52,11 @@ pub(crate) fn message(put: impl FnOnce(&mut Vec<u8>)) -> Vec<u8> {
     out
 }
 
+/// A length-delimited field.
+pub(crate) fn bytes_field(number: u32, content: &[u8]) -> Vec<u8> {
+    message(|out| put_bytes_field(out, number, content))
+}
+
 pub(crate) fn any_value(value: &AttributeValue) -> Vec<u8> {
     message(|out| match value {
         AttributeValue::Empty => {}
@@ -59,26 +65,21 @@ pub(crate) fn any_value(value: &AttributeValue) -> Vec<u8> {
         AttributeValue::Int(number) => put_varint_field(out, 3, number.cast_unsigned()),
         AttributeValue::Double(number) => put_fixed64_field(out, 4, number.to_bits()),
         AttributeValue::Array(elements) => {
-            let array = message(|out| {
-                for element in elements {
-                    put_bytes_field(out, 1, &any_value(element));
-                }
-            });
-            put_bytes_field(out, 5, &array);
+            let array = elements.iter().flat_map(|element| bytes_field(1, &any_value(element)));
+            put_bytes_field(out, 5, &Vec::from_iter(array));
         }
         AttributeValue::List => put_bytes_field(out, 6, &[]),
         AttributeValue::Bytes => put_bytes_field(out, 7, b"\xff\x00"),
     })
 }
 
+pub(crate) fn attribute_field(number: u32, key: &str, value: &AttributeValue) -> Vec<u8> {
+    let pair = [bytes_field(1, key.as_bytes()), bytes_field(2, &any_value(value))];
+    bytes_field(number, &pair.concat())
+}
+
 fn put_attributes(out: &mut Vec<u8>, number: u32, attributes: &TestAttributes) {
-    for (key, value) in attributes {
-        let pair = message(|out| {
-            put_bytes_field(out, 1, key.as_bytes());
-            put_bytes_field(out, 2, &any_value(value));
-        });
-        put_bytes_field(out, number, &pair);
-    }
+    out.extend(attributes.iter().flat_map(|(key, value)| attribute_field(number, key, value)));
 }
 
 impl TestSpan {
@@ -145,6 +146,11 @@ impl Batch {
 /// The batches as one `TracesData`.
 pub(crate) fn traces_data(batches: &[Batch]) -> Bytes {
     Bytes::from(message(|out| batches.iter().for_each(|batch| batch.put(out))))
+}
+
+/// Encoded spans as one `TracesData`, without a resource and a scope.
+pub(crate) fn bare_traces_data(spans: &[Vec<u8>]) -> Bytes {
+    encode_request(&[], spans).into()
 }
 
 /// Texts on both sides of the length that a term keeps.

@@ -6,7 +6,6 @@ use std::sync::{Arc, LazyLock};
 use bytes::Bytes;
 use clew_block::{
     Block, BlockOptions, BlockSearcher, IndexPart, LookupResult, SectionKind, SpanTable,
-    TablePrefix, write_block,
 };
 use clew_traceql::RegexPattern;
 use clew_traceql::plan::{AttributeScope, FieldCondition, ScopedField, ValuePredicate};
@@ -15,7 +14,7 @@ use proptest::sample::{Index, select};
 
 use crate::merge::merge_with;
 use crate::parts::run_until_loaded;
-use crate::round_trip::{OPTIONS, meta, open};
+use crate::round_trip::{OPTIONS, build_table, flush, open, slice};
 use crate::spans::{AttributeValue, Batch, TestSpan, traces_data};
 
 const SPANS: u64 = 6_000;
@@ -85,32 +84,16 @@ fn table_with(spans: impl Iterator<Item = u64>, value: fn(&str, u64) -> String) 
     let span = |n: u64| TestSpan {
         trace: (n / 30) as u8,
         id: (n % 30) as u8,
-        parent: 0,
         kind: 2,
         start: START + n,
         duration: 1_000,
         name: "work".to_owned(),
-        status: 0,
-        message: String::new(),
         attributes: ["url", "message"]
             .map(|key| (key.to_owned(), AttributeValue::Text(value(key, n))))
             .into(),
-        events: Vec::new(),
-        links: Vec::new(),
+        ..TestSpan::default()
     };
-    let batch = Batch {
-        resource: Vec::new(),
-        schema_url: String::new(),
-        scope: (String::new(), String::new(), Vec::new()),
-        spans: spans.map(span).collect(),
-    };
-    let mut table = SpanTable::new(3);
-    table.push(&traces_data(&[batch])).unwrap();
-    table
-}
-
-fn flush(table: &SpanTable, options: &BlockOptions) -> Bytes {
-    write_block(&[TablePrefix { table, rows_max: u32::MAX }], options, meta()).unwrap().into()
+    build_table(&[traces_data(&[Batch { spans: spans.map(span).collect(), ..Batch::default() }])])
 }
 
 /// The same spans in each kind of source.
@@ -245,8 +228,7 @@ fn the_stored_text_index_is_read_and_written_alike() {
     let (written, golden) = (flush(&table(0..9), &options(true)), Bytes::from_static(GOLDEN));
     for kind in [SectionKind::TextTerms, SectionKind::TextLists, SectionKind::TextDirectory] {
         let [written, golden] = [&written, &golden].map(|bytes| {
-            let range = Block::open(bytes).unwrap().footer().section_range(kind).unwrap();
-            bytes.slice(range.start as usize..range.end as usize)
+            slice(bytes, &Block::open(bytes).unwrap().footer().section_range(kind).unwrap())
         });
         assert_eq!(written, golden, "{kind:?}");
     }

@@ -4,6 +4,10 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use clew_bucket::BucketOperation::{Delete, Get, Head, List, Put};
+use clew_bucket::faults::StorageFault::{
+    Deny, FailAfter, FailBefore, Forget, Garble, Stall, Throttle, Truncate,
+};
 use clew_bucket::faults::{FaultPlan, StorageFault};
 use clew_bucket::{Bucket, BucketOperation, PutOutcome, RetryPolicy};
 use clew_model::{ErrorKind, UnixNanos};
@@ -28,7 +32,18 @@ fn fixture() -> Fixture {
     Fixture { time, deps, plan, bucket }
 }
 
+/// A fixture whose bucket has the object.
+async fn with_object() -> Fixture {
+    let fixture = fixture();
+    fixture.run(fixture.bucket.put_new(KEY, body())).await.unwrap();
+    fixture
+}
+
 impl Fixture {
+    fn inject(&self, operation: BucketOperation, faults: &[StorageFault]) {
+        faults.iter().for_each(|fault| self.plan.inject(operation, *fault));
+    }
+
     /// Runs `future` while time passes quickly; fails when an hour of it was not enough.
     async fn run<T>(&self, future: impl Future<Output = T>) -> T {
         let mut future = std::pin::pin!(future);
@@ -54,8 +69,7 @@ fn body() -> Bytes {
 #[tokio::test]
 async fn a_put_of_unknown_outcome_is_repeated_and_found() {
     let fixture = fixture();
-    fixture.plan.inject(BucketOperation::Put, StorageFault::FailBefore);
-    fixture.plan.inject(BucketOperation::Put, StorageFault::FailAfter);
+    fixture.inject(Put, &[FailBefore, FailAfter]);
     let put = fixture.run(fixture.bucket.put_new(KEY, body())).await.unwrap();
     assert_eq!(put, PutOutcome::AlreadyExists);
     assert_eq!(fixture.plan.pending(), 0);
@@ -68,7 +82,7 @@ async fn a_put_of_unknown_outcome_is_repeated_and_found() {
 #[tokio::test]
 async fn an_acknowledged_upload_is_verified() {
     let fixture = fixture();
-    fixture.plan.inject(BucketOperation::Put, StorageFault::Forget);
+    fixture.inject(Put, &[Forget]);
     let error = fixture.run(fixture.bucket.put_new(KEY, body())).await.unwrap_err();
     assert_eq!(error.kind(), ErrorKind::Unavailable);
     assert!(error.to_string().ends_with("it accepted the object, but did not store it"), "{error}");
@@ -78,7 +92,7 @@ async fn an_acknowledged_upload_is_verified() {
         PutOutcome::Created
     );
     // With only write permission, the acknowledgement is trusted.
-    fixture.plan.inject(BucketOperation::Head, StorageFault::Deny);
+    fixture.inject(Head, &[Deny]);
     let put = fixture.run(fixture.bucket.put_new("flush/other.clew", body())).await.unwrap();
     assert_eq!((put, fixture.plan.pending()), (PutOutcome::Created, 0));
 }
@@ -86,9 +100,7 @@ async fn an_acknowledged_upload_is_verified() {
 #[tokio::test]
 async fn retries_stop_at_the_attempt_limit() {
     let fixture = fixture();
-    for _ in 0..6 {
-        fixture.plan.inject(BucketOperation::Head, StorageFault::FailBefore);
-    }
+    fixture.inject(Head, &[FailBefore; 6]);
     let error = fixture.run(fixture.bucket.head(KEY)).await.unwrap_err();
     assert_eq!(error.kind(), ErrorKind::Unavailable);
     assert_eq!(fixture.plan.pending(), 1, "five attempts were made");
@@ -99,8 +111,7 @@ async fn permanent_errors_are_not_retried() {
     let fixture = fixture();
     let error = fixture.bucket.head(KEY).await.unwrap_err();
     assert_eq!(error.kind(), ErrorKind::NotFound);
-    fixture.plan.inject(BucketOperation::Get, StorageFault::Deny);
-    fixture.plan.inject(BucketOperation::Get, StorageFault::Deny);
+    fixture.inject(Get, &[Deny, Deny]);
     let error = fixture.bucket.get_range(KEY, 0..1).await.unwrap_err();
     assert_eq!(error.kind(), ErrorKind::Unavailable);
     assert_eq!(fixture.plan.pending(), 1);
@@ -108,14 +119,10 @@ async fn permanent_errors_are_not_retried() {
 
 #[tokio::test]
 async fn a_short_read_is_repeated_and_never_returned() {
-    let fixture = fixture();
-    fixture.run(fixture.bucket.put_new(KEY, body())).await.unwrap();
-    fixture.plan.inject(BucketOperation::Get, StorageFault::Truncate(3));
-    fixture.plan.inject(BucketOperation::Get, StorageFault::Truncate(0));
+    let fixture = with_object().await;
+    fixture.inject(Get, &[Truncate(3), Truncate(0)]);
     assert_eq!(fixture.run(fixture.bucket.get_range(KEY, 0..5)).await.unwrap(), body().slice(..5));
-    for _ in 0..5 {
-        fixture.plan.inject(BucketOperation::Get, StorageFault::Truncate(3));
-    }
+    fixture.inject(Get, &[Truncate(3); 5]);
     let error = fixture.run(fixture.bucket.get_tail(KEY, 5)).await.unwrap_err();
     assert_eq!(error.kind(), ErrorKind::Unavailable, "nothing is said against the object");
     assert_eq!(error.to_string(), "the transfer was interrupted: flush/object.clew, 3 of 5 bytes");
@@ -123,11 +130,10 @@ async fn a_short_read_is_repeated_and_never_returned() {
 
 #[tokio::test]
 async fn a_stalled_request_is_retried() {
-    let fixture = fixture();
-    fixture.run(fixture.bucket.put_new(KEY, body())).await.unwrap();
-    fixture.plan.inject(BucketOperation::Get, StorageFault::Stall(Duration::from_secs(1_000)));
+    let fixture = with_object().await;
+    fixture.inject(Get, &[Stall(Duration::from_secs(1_000))]);
     assert_eq!(fixture.run(fixture.bucket.get_range(KEY, 0..5)).await.unwrap(), body().slice(..5));
-    fixture.plan.inject(BucketOperation::Get, StorageFault::Stall(Duration::from_secs(1)));
+    fixture.inject(Get, &[Stall(Duration::from_secs(1))]);
     fixture.run(fixture.bucket.get_range(KEY, 0..5)).await.unwrap();
     assert!(
         fixture.metric("clew_storage_requests_total{operation=\"get\",outcome=\"unavailable\"} 1")
@@ -143,11 +149,7 @@ async fn a_request_ends_with_its_deadline() {
         ..RetryPolicy::default()
     };
     let bucket = fixture.bucket.clone().with_retry_policy(policy);
-    for _ in 0..10 {
-        fixture
-            .plan
-            .inject(BucketOperation::Delete, StorageFault::Stall(Duration::from_secs(1_000)));
-    }
+    fixture.inject(Delete, &[Stall(Duration::from_secs(1_000)); 10]);
     let started = fixture.deps.clock.monotonic();
     let error = fixture.run(bucket.delete(KEY)).await.unwrap_err();
     let took = fixture.deps.clock.monotonic() - started;
@@ -161,9 +163,7 @@ async fn the_retry_budget_runs_out_and_recovers() {
     let policy = RetryPolicy { attempts_max: u32::MAX, ..RetryPolicy::default() };
     let bucket = fixture.bucket.clone().with_retry_policy(policy);
     let flood = 200;
-    for _ in 0..flood {
-        fixture.plan.inject(BucketOperation::Head, StorageFault::FailBefore);
-    }
+    fixture.inject(Head, &vec![FailBefore; flood]);
     let mut requests = 0;
     while fixture.plan.pending() > 0 {
         let result = fixture.run(bucket.head(KEY)).await;
@@ -175,17 +175,14 @@ async fn the_retry_budget_runs_out_and_recovers() {
     for _ in 0..10 {
         fixture.run(bucket.head(KEY)).await.unwrap();
     }
-    fixture.plan.inject(BucketOperation::Head, StorageFault::FailBefore);
+    fixture.inject(Head, &[FailBefore]);
     fixture.run(bucket.head(KEY)).await.unwrap();
 }
 
 #[tokio::test]
 async fn a_listing_that_breaks_is_repeated() {
-    let fixture = fixture();
-    fixture.run(fixture.bucket.put_new(KEY, body())).await.unwrap();
-    for fault in [StorageFault::FailBefore, StorageFault::FailAfter] {
-        fixture.plan.inject(BucketOperation::List, fault);
-    }
+    let fixture = with_object().await;
+    fixture.inject(List, &[FailBefore, FailAfter]);
     let listed: Vec<_> = fixture.run(fixture.bucket.list("flush").try_collect()).await.unwrap();
     assert_eq!(listed.len(), 1);
     let requests = "clew_storage_requests_total{operation=\"list\",outcome=";
@@ -195,10 +192,9 @@ async fn a_listing_that_breaks_is_repeated() {
 
 #[tokio::test]
 async fn throttled_reads_outlast_the_retry_budget_and_send_no_head() {
-    let fixture = fixture();
-    fixture.run(fixture.bucket.put_new(KEY, body())).await.unwrap();
-    (0..300).for_each(|_| fixture.plan.inject(BucketOperation::Get, StorageFault::Throttle));
-    fixture.plan.inject(BucketOperation::Head, StorageFault::Deny);
+    let fixture = with_object().await;
+    fixture.inject(Get, &[Throttle; 300]);
+    fixture.inject(Head, &[Deny]);
     let reads = (0..30).map(|_| fixture.bucket.get_range(KEY, 0..5));
     let read = fixture.run(futures::future::try_join_all(reads)).await.unwrap();
     assert_eq!(read, vec![body().slice(..5); 30]);
@@ -208,7 +204,7 @@ async fn throttled_reads_outlast_the_retry_budget_and_send_no_head() {
 #[tokio::test]
 async fn only_the_first_read_waits_for_throttling_that_does_not_end() {
     let fixture = fixture();
-    (0..100).for_each(|_| fixture.plan.inject(BucketOperation::Get, StorageFault::Throttle));
+    fixture.inject(Get, &[Throttle; 100]);
     let attempts = async || {
         let before = fixture.plan.pending();
         let error = fixture.run(fixture.bucket.get_range(KEY, 0..5)).await.unwrap_err();
@@ -249,9 +245,8 @@ fn millis(count: u64) -> Duration {
 
 #[tokio::test]
 async fn a_slow_read_is_hedged() {
-    let fixture = fixture();
-    fixture.run(fixture.bucket.put_new(KEY, body())).await.unwrap();
-    fixture.plan.inject(BucketOperation::Get, StorageFault::Stall(Duration::from_secs(10)));
+    let fixture = with_object().await;
+    fixture.inject(Get, &[Stall(Duration::from_secs(10))]);
     let (read, took) = fixture.hedged_read().await;
     assert_eq!(read, Ok(body().slice(..5)));
     assert!(took >= HEDGE_AFTER && took < millis(600), "{took:?}");
@@ -260,10 +255,8 @@ async fn a_slow_read_is_hedged() {
 
 #[tokio::test]
 async fn the_first_request_may_still_win() {
-    let fixture = fixture();
-    fixture.run(fixture.bucket.put_new(KEY, body())).await.unwrap();
-    fixture.plan.inject(BucketOperation::Get, StorageFault::Stall(millis(700)));
-    fixture.plan.inject(BucketOperation::Get, StorageFault::Stall(Duration::from_secs(10)));
+    let fixture = with_object().await;
+    fixture.inject(Get, &[Stall(millis(700)), Stall(Duration::from_secs(10))]);
     let (read, took) = fixture.hedged_read().await;
     assert_eq!(read, Ok(body().slice(..5)));
     assert!(took >= millis(700) && took < millis(800), "{took:?}");
@@ -272,24 +265,22 @@ async fn the_first_request_may_still_win() {
 
 #[tokio::test]
 async fn a_failed_hedge_does_not_win() {
-    for (fault, outcome) in
-        [(StorageFault::FailBefore, "unavailable"), (StorageFault::Truncate(3), "unavailable")]
-    {
-        let fixture = fixture();
-        fixture.run(fixture.bucket.put_new(KEY, body())).await.unwrap();
-        fixture.plan.inject(BucketOperation::Get, StorageFault::Stall(millis(700)));
-        fixture.plan.inject(BucketOperation::Get, fault);
+    for fault in [FailBefore, Truncate(3)] {
+        let fixture = with_object().await;
+        fixture.inject(Get, &[Stall(millis(700)), fault]);
         let (read, took) = fixture.hedged_read().await;
         assert_eq!(read, Ok(body().slice(..5)));
         assert!(took >= millis(700) && took < millis(800), "{took:?}");
-        assert!(fixture.hedges("lost", 1) && fixture.reads("ok", 1) && fixture.reads(outcome, 1));
+        assert!(
+            fixture.hedges("lost", 1) && fixture.reads("ok", 1) && fixture.reads("unavailable", 1)
+        );
     }
 }
 
 #[tokio::test]
 async fn not_found_ends_a_hedged_read() {
     let fixture = fixture();
-    fixture.plan.inject(BucketOperation::Get, StorageFault::Stall(Duration::from_secs(10)));
+    fixture.inject(Get, &[Stall(Duration::from_secs(10))]);
     let (read, took) = fixture.hedged_read().await;
     assert_eq!(read, Err(ErrorKind::NotFound));
     assert!(took >= HEDGE_AFTER && took < millis(600), "{took:?}");
@@ -297,11 +288,8 @@ async fn not_found_ends_a_hedged_read() {
 
 #[tokio::test]
 async fn two_stalled_requests_count_as_one_attempt() {
-    let fixture = fixture();
-    fixture.run(fixture.bucket.put_new(KEY, body())).await.unwrap();
-    for _ in 0..2 {
-        fixture.plan.inject(BucketOperation::Get, StorageFault::Stall(Duration::from_secs(1_000)));
-    }
+    let fixture = with_object().await;
+    fixture.inject(Get, &[Stall(Duration::from_secs(1_000)); 2]);
     let (read, _) = fixture.hedged_read().await;
     assert_eq!(read, Ok(body().slice(..5)));
     assert!(
@@ -316,23 +304,22 @@ async fn a_long_read_is_given_the_time_of_its_bytes() {
     let object = Bytes::from(vec![7; 16 << 20]);
     fixture.run(fixture.bucket.put_new(KEY, object.clone())).await.unwrap();
     let bucket = fixture.bucket.clone().with_hedging(HEDGE_AFTER);
-    fixture.plan.inject(BucketOperation::Get, StorageFault::Stall(millis(1_400)));
+    fixture.inject(Get, &[Stall(millis(1_400))]);
     assert_eq!(fixture.run(bucket.get_range(KEY, 0..length)).await.unwrap(), object);
     assert!(fixture.reads("ok", 1) && !fixture.reads("cancelled", 1));
-    fixture.plan.inject(BucketOperation::Get, StorageFault::Stall(millis(1_600)));
+    fixture.inject(Get, &[Stall(millis(1_600))]);
     assert_eq!(fixture.run(bucket.get_tail(KEY, length)).await.unwrap().bytes, object);
     assert!(fixture.hedges("won", 1) && fixture.reads("ok", 2));
 }
 
 #[tokio::test]
 async fn hedging_adds_at_most_ten_percent() {
-    let fixture = fixture();
-    fixture.run(fixture.bucket.put_new(KEY, body())).await.unwrap();
+    let fixture = with_object().await;
     let bucket = fixture.bucket.clone().with_hedging(HEDGE_AFTER);
     for _ in 0..200 {
         // Every request is slow, the second ones too.
         while fixture.plan.pending() < 2 {
-            fixture.plan.inject(BucketOperation::Get, StorageFault::Stall(Duration::from_secs(2)));
+            fixture.inject(Get, &[Stall(Duration::from_secs(2))]);
         }
         assert_eq!(fixture.run(bucket.get_range(KEY, 0..5)).await.unwrap(), body().slice(..5));
     }
@@ -343,9 +330,8 @@ async fn hedging_adds_at_most_ten_percent() {
 
 #[tokio::test]
 async fn garbled_bytes_pass_through_for_checksums_to_find() {
-    let fixture = fixture();
-    fixture.run(fixture.bucket.put_new(KEY, body())).await.unwrap();
-    fixture.plan.inject(BucketOperation::Get, StorageFault::Garble);
+    let fixture = with_object().await;
+    fixture.inject(Get, &[Garble]);
     let garbled = fixture.bucket.get_range(KEY, 0..5).await.unwrap();
     assert_ne!(garbled, body().slice(..5));
     assert_eq!(garbled.len(), 5);
@@ -358,8 +344,8 @@ async fn requests_share_the_wait_for_a_store_that_hangs() {
     let bucket = fixture.bucket.clone().with_outage_detection(patience, "health");
     fixture.run(bucket.put_new(KEY, body())).await.unwrap();
     let hang = |requests: usize| {
-        let stall = StorageFault::Stall(Duration::from_secs(10));
-        (0..requests).for_each(|_| fixture.plan.inject(BucketOperation::Get, stall));
+        let stall = Stall(Duration::from_secs(10));
+        fixture.inject(Get, &vec![stall; requests]);
     };
     // One slow read is no outage, because the health check gets a response.
     hang(1);
@@ -381,9 +367,7 @@ async fn an_outage_ends_although_the_store_stays_slow() {
     let bucket = fixture.bucket.clone().with_outage_detection(Duration::from_secs(12), "health");
     fixture.run(bucket.put_new(KEY, body())).await.unwrap();
     for millis in [600_000; 3].into_iter().chain([3_300; 10]) {
-        fixture
-            .plan
-            .inject(BucketOperation::Get, StorageFault::Stall(Duration::from_millis(millis)));
+        fixture.inject(Get, &[Stall(Duration::from_millis(millis))]);
     }
     let mut successes = Vec::new();
     for _ in 0..5 {
@@ -397,7 +381,7 @@ async fn an_outage_ends_although_the_store_stays_slow() {
 async fn failed_probes_leave_one_object() {
     let fixture = fixture();
     for _ in 0..3 {
-        fixture.plan.inject(BucketOperation::Delete, StorageFault::Deny);
+        fixture.inject(Delete, &[Deny]);
         let error = fixture.run(fixture.bucket.probe("trial")).await.unwrap_err();
         assert!(error.to_string().contains("does not delete objects"), "{error}");
     }

@@ -36,21 +36,21 @@ struct StoreQuirks {
 }
 
 #[derive(Clone, Default)]
-struct FakeS3(Arc<Mutex<StoreState>>);
+pub(crate) struct FakeS3(Arc<Mutex<StoreState>>);
 
 #[derive(Default)]
 struct StoreState {
     quirks: StoreQuirks,
     objects: BTreeMap<String, Vec<u8>>,
-    /// The method and path of each request.
-    requests: Vec<String>,
+    requests: Vec<Request>,
 }
 
-struct Request {
-    method: String,
+#[derive(Clone)]
+pub(crate) struct Request {
+    pub(crate) method: String,
     path: String,
     query: String,
-    headers: BTreeMap<String, String>,
+    pub(crate) headers: BTreeMap<String, String>,
     body: Vec<u8>,
 }
 
@@ -71,13 +71,8 @@ async fn read_request(stream: &mut TcpStream) -> Option<Request> {
                 let (method, target) = (words.next()?.to_owned(), words.next()?);
                 let (path, query) = target.split_once('?').unwrap_or((target, ""));
                 let (path, query) = (path.to_owned(), query.to_owned());
-                return Some(Request {
-                    method,
-                    path,
-                    query,
-                    headers,
-                    body: bytes.split_off(end + 4),
-                });
+                let body = bytes.split_off(end + 4);
+                return Some(Request { method, path, query, headers, body });
             }
         }
         if length == 0 {
@@ -95,13 +90,12 @@ impl FakeS3 {
         while let Ok((mut stream, _)) = listener.accept().await {
             let Some(request) = read_request(&mut stream).await else { continue };
             let (status, headers, body) = self.respond(&request);
-            let length = match (request.method.as_str(), headers.contains("Content-Length")) {
-                (_, true) => String::new(),
-                _ => format!("Content-Length: {}\r\n", body.len()),
-            };
+            let length = body.len();
             let common =
                 "ETag: \"1\"\r\nLast-Modified: Wed, 01 Jan 2025 00:00:00 GMT\r\nConnection: close";
-            let head = format!("HTTP/1.1 {status}\r\n{common}\r\n{headers}{length}\r\n");
+            let head = format!(
+                "HTTP/1.1 {status}\r\n{common}\r\n{headers}Content-Length: {length}\r\n\r\n"
+            );
             stream.write_all(head.as_bytes()).await.unwrap();
             if request.method != "HEAD" {
                 stream.write_all(&body).await.unwrap();
@@ -112,7 +106,7 @@ impl FakeS3 {
     fn respond(&self, request: &Request) -> (&'static str, String, Vec<u8>) {
         let mut content = self.0.lock();
         let StoreState { quirks, objects, requests } = &mut *content;
-        requests.push(format!("{} {}", request.method, request.path));
+        requests.push(request.clone());
         if let Some((status, body)) = quirks.always {
             return (status, String::new(), body.as_bytes().to_vec());
         }
@@ -199,25 +193,33 @@ fn list(
 }
 
 async fn store_with(quirks: StoreQuirks) -> (FakeS3, Bucket) {
+    let (store, bucket) = configured_store(|_| {}).await;
+    store.0.lock().quirks = quirks;
+    (store, bucket)
+}
+
+pub(crate) async fn configured_store(change: impl FnOnce(&mut BucketConfig)) -> (FakeS3, Bucket) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let config = BucketConfig {
+    let mut config = BucketConfig {
         endpoint: format!("http://{}", listener.local_addr().unwrap()),
         region: "eu-central-1".to_owned(),
         // As they come from files.
         access_key_id: "id\n".to_owned(),
         secret_access_key: "secret".to_owned().into(),
         session_token: "t0ken\r\n".to_owned().into(),
+        // No hedging, so that there is one request each even on a slow machine.
         hedge_after: HumanDuration::seconds(0),
         ..BucketConfig::from_url("s3://traces")
     };
+    change(&mut config);
     let (deps, store) = (Deps::system(1), FakeS3::default());
-    store.0.lock().quirks = quirks;
     deps.tasks.spawn(store.clone().serve(listener));
     (store, Bucket::open(&config, &deps).unwrap())
 }
 
 impl FakeS3 {
-    fn requests(&self) -> Vec<String> {
+    /// The requests since the last call.
+    pub(crate) fn requests(&self) -> Vec<Request> {
         std::mem::take(&mut self.0.lock().requests)
     }
 }
@@ -229,7 +231,7 @@ async fn a_store_without_conditional_writes_will_do() {
     assert_eq!(bucket.put_new(KEY, "spans".into()).await.unwrap(), PutOutcome::Created);
     store.requests();
     assert_eq!(bucket.put_new(KEY, "spans".into()).await.unwrap(), PutOutcome::AlreadyExists);
-    assert!(store.requests().iter().all(|request| !request.starts_with("PUT")), "it is known now");
+    assert!(store.requests().iter().all(|request| request.method != "PUT"), "it is known now");
     let other = bucket.put_new(KEY, "other".into()).await.unwrap_err();
     assert_eq!(other.kind(), ErrorKind::Conflict);
     bucket.probe("cluster/trial").await.unwrap();
@@ -258,14 +260,15 @@ async fn objects_are_deleted_one_by_one() {
     bucket.put_new(KEY, "spans".into()).await.unwrap();
     store.requests();
     bucket.delete(KEY).await.unwrap();
-    assert_eq!(store.requests(), [format!("DELETE /traces/{KEY}")]);
+    let requests = store.requests().into_iter().map(|it| format!("{} {}", it.method, it.path));
+    assert_eq!(Vec::from_iter(requests), [format!("DELETE /traces/{KEY}")]);
     assert!(matches!(bucket.head(KEY).await, Err(BucketError::NotFound { .. })));
 }
 
 #[tokio::test]
 async fn a_missing_bucket_is_not_a_missing_object() {
-    let no_bucket = Some(("404 Not Found", "<Error><Code>NoSuchBucket</Code></Error>"));
-    let (_, bucket) = store_with(StoreQuirks { always: no_bucket, ..StoreQuirks::default() }).await;
+    let bucket =
+        store_that_answers("404 Not Found", "<Error><Code>NoSuchBucket</Code></Error>").await;
     let refused = |error: BucketError| {
         assert!(
             matches!(&error, BucketError::Refused { reason } if reason.contains("no such bucket")),
@@ -276,8 +279,7 @@ async fn a_missing_bucket_is_not_a_missing_object() {
     refused(bucket.head(KEY).await.unwrap_err());
     refused(bucket.delete(KEY).await.unwrap_err());
     refused(bucket.put_new(KEY, "spans".into()).await.unwrap_err());
-    let proxy = Some(("404 Not Found", "default backend - 404"));
-    let (_, bucket) = store_with(StoreQuirks { always: proxy, ..StoreQuirks::default() }).await;
+    let bucket = store_that_answers("404 Not Found", "default backend - 404").await;
     let error = bucket.get_range(KEY, 0..1).await.unwrap_err();
     assert!(matches!(error, BucketError::Unavailable { .. }), "{error}");
 }
