@@ -132,6 +132,6 @@ impl QueryCoordinator {
         &self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, ServiceError> {
-        self.context.blocks.compute(work).await
+        self.context.compute(work).await
     }
 }

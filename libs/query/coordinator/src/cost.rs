@@ -3,7 +3,7 @@
 use clew_proto::query::v1::Inspected;
 
 /// The cost of one step of a query, summed over all sources.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, Default, PartialEq)]
 pub struct StepCost {
     pub step: &'static str,
     /// Number of blocks, heads or traces that it read.
@@ -18,8 +18,7 @@ pub struct StepCost {
 
 impl StepCost {
     pub(crate) fn new(step: &'static str, sources: usize) -> StepCost {
-        let sources = sources as u64;
-        StepCost { step, sources, kept: 0, inspected: Inspected::default(), nanos: 0 }
+        StepCost { step, sources: sources as u64, ..StepCost::default() }
     }
 
     /// Adds the cost that a response reports.

@@ -5,7 +5,6 @@ pub(crate) mod block_placer;
 pub(crate) mod block_set;
 pub(crate) mod blocks;
 pub(crate) mod context;
-mod filter_cache;
 pub(crate) mod heads;
 pub(crate) mod join_cache;
 mod leaf;

@@ -67,12 +67,8 @@ impl LeafService {
             Ok(Response::new(work.await?))
         };
         let timed_out = || Err(Status::deadline_exceeded("the blocks were not read in time"));
-        self.coordinator
-            .context
-            .clock
-            .timeout(self.coordinator.context.config.query_timeout.0, admitted)
-            .await
-            .unwrap_or_else(timed_out)
+        let (clock, timeout) = (self.coordinator.clock(), self.coordinator.query_timeout());
+        clock.timeout(timeout, admitted).await.unwrap_or_else(timed_out)
     }
 }
 
@@ -86,11 +82,8 @@ impl BlockService for LeafService {
         &self,
         request: Request<ShardGroupRequest>,
     ) -> Result<Response<ShardGroupResponse>, Status> {
-        self.run(
-            &self.running_groups,
-            Box::pin(self.coordinator.context.serve_shard_group(request.into_inner())),
-        )
-        .await
+        let serve = self.coordinator.context.serve_shard_group(request.into_inner());
+        self.run(&self.running_groups, Box::pin(serve)).await
     }
 
     async fn write_run(
@@ -192,22 +185,12 @@ impl QueryContext {
                 scope.respond(&MetricsScan::new(self, query, request)?, deferred).await
             }
             LeafOperation::Rollup(request) => {
-                scope
-                    .respond(
-                        &RollupPlan::from_request(&request).map_err(to_service_error)?,
-                        deferred,
-                    )
-                    .await
+                let plan = RollupPlan::from_request(&request).map_err(to_service_error)?;
+                scope.respond(&plan, deferred).await
             }
             LeafOperation::Fetch(_) | LeafOperation::CopyPeriod(_) | LeafOperation::Extents(_) => {
                 Err(invalid_request("only leaves answer this query"))
             }
         }
-    }
-}
-
-impl std::fmt::Debug for LeafService {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("Leaf")
     }
 }

@@ -209,7 +209,7 @@ impl QueryScope<'_> {
             self.with_snapshot(&heads).query_leaves(&[], &query, &mut of_heads)
         );
         let (in_blocks, in_heads) = (in_blocks?, in_heads?);
-        let (mut selected, mut cost) = (SelectedTraces::default(), StepCost::new("", 0));
+        let (mut selected, mut cost) = (SelectedTraces::default(), StepCost::default());
         selected.is_in_heads = in_heads.iter().any(|response| !response.traces.is_empty());
         for response in in_blocks.iter().chain(&in_heads) {
             cost.add(0, response.inspected.as_ref());

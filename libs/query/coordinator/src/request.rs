@@ -72,8 +72,9 @@ pub struct DeletionRequest {
 }
 
 /// The scopes for which a client can request tag names.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum TagScope {
+    #[default]
     All,
     /// This scope has no attributes.
     Trace,
@@ -122,7 +123,7 @@ impl TagScope {
 }
 
 /// A request for attribute names.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct TagNamesQuery {
     pub scope: TagScope,
     pub query: String,

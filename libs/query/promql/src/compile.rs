@@ -40,7 +40,7 @@ impl PromqlPlan {
     /// # Errors
     /// [`PromqlError`] if the query is invalid or not supported.
     pub fn new(query: &str, grid: EvalGrid) -> Result<PromqlPlan, PromqlError> {
-        plan(query, grid, MetricSchema::default())
+        PromqlPlan::with_schema(query, grid, MetricSchema::default())
     }
 
     /// The same with the dimensions and bounds of a schema.
@@ -50,34 +50,30 @@ impl PromqlPlan {
     pub fn with_schema(
         query: &str,
         grid: EvalGrid,
-        schema: MetricSchema,
+        mut schema: MetricSchema,
     ) -> Result<PromqlPlan, PromqlError> {
-        plan(query, grid, schema)
-    }
-}
-
-fn plan(query: &str, grid: EvalGrid, mut schema: MetricSchema) -> Result<PromqlPlan, PromqlError> {
-    let expr = strip_parentheses(guard::parse(query)?);
-    let (selections, regexes) = (Vec::new(), RegexCompiler::default());
-    let named_labels = HashSet::new();
-    let mut compiler =
-        PromqlCompiler { grid, regexes, named_labels, selections, depth: 0, nodes: 0 };
-    let root = match (expr.value_type(), expr) {
-        (ValueType::Matrix | ValueType::String, _) if !grid.is_instant() => {
-            let message = "a range query must return a number or an instant vector: use a \
+        let expr = strip_parentheses(guard::parse(query)?);
+        let (selections, regexes) = (Vec::new(), RegexCompiler::default());
+        let named_labels = HashSet::new();
+        let mut compiler =
+            PromqlCompiler { grid, regexes, named_labels, selections, depth: 0, nodes: 0 };
+        let root = match (expr.value_type(), expr) {
+            (ValueType::Matrix | ValueType::String, _) if !grid.is_instant() => {
+                let message = "a range query must return a number or an instant vector: use a \
                            function such as rate(), or an instant query";
-            return Err(PromqlError::Syntax(message.to_owned()));
-        }
-        (_, Expr::StringLiteral(text)) => PlanRoot::String(text.val),
-        (ValueType::Matrix, range) => {
-            let (node, samples) = compiler.range(range, CounterWindow::Total, grid)?;
-            PlanRoot::Range(node, samples.grid)
-        }
-        (_, expr) => PlanRoot::Instant(compiler.node(expr, grid)?),
-    };
-    let bytes = 2 * (query.len() + compiler.nodes * NODE_BYTES) + compiler.regexes.bytes();
-    schema.add_default_dimensions(|label| compiler.named_labels.contains(label));
-    Ok(PromqlPlan { grid, root, selections: compiler.selections, schema, bytes })
+                return Err(PromqlError::Syntax(message.to_owned()));
+            }
+            (_, Expr::StringLiteral(text)) => PlanRoot::String(text.val),
+            (ValueType::Matrix, range) => {
+                let (node, samples) = compiler.range(range, CounterWindow::Total, grid)?;
+                PlanRoot::Range(node, samples.grid)
+            }
+            (_, expr) => PlanRoot::Instant(compiler.node(expr, grid)?),
+        };
+        let bytes = 2 * (query.len() + compiler.nodes * NODE_BYTES) + compiler.regexes.bytes();
+        schema.add_default_dimensions(|label| compiler.named_labels.contains(label));
+        Ok(PromqlPlan { grid, root, selections: compiler.selections, schema, bytes })
+    }
 }
 
 pub(crate) struct PromqlCompiler {

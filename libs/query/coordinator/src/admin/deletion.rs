@@ -225,10 +225,7 @@ impl QueryCoordinator {
         require_complete(&missing)?;
         let flushes = view.shards.keys().map(|shard| async move {
             let request = FlushRequest { shards: vec![shard.0] };
-            let call = |client: ShardClient| {
-                let request = request.clone();
-                async move { client.flush(request).await }
-            };
+            let call = |client: ShardClient| client.flush(request.clone());
             match self.context.shards.call(*shard, call).await {
                 // A long flush may lose its leader after the wait for one is over.
                 Err(error) if error.reason == "shard_log" => {}

@@ -23,7 +23,6 @@ use clew_runtime::Clock;
 use parking_lot::Mutex;
 
 use crate::routing::PeerQuerier;
-use crate::snapshot::block_ref::BlockRef;
 
 /// A client for the blocks of another querier.
 pub(crate) type BlockClient = BlockServiceClient<Channel>;
@@ -56,17 +55,8 @@ impl BlockPlacer {
         BlockPlacer { clock, hedge_after, hedges, backoffs: Mutex::default() }
     }
 
-    /// Divides the blocks among the queriers that should read them. Each list keeps the order of
-    /// `blocks`. `None` if there are no other queriers.
-    pub(super) fn assign_blocks(
-        &self,
-        peers: &[PeerQuerier],
-        blocks: &[BlockRef],
-    ) -> Option<Vec<(Option<PeerQuerier>, Vec<BlockRef>)>> {
-        self.assign(peers, blocks, BlockRef::hash)
-    }
-
-    /// The same for anything with a `key`. The list without a querier is for this process.
+    /// Divides blocks or shards among the queriers that should read them, and keeps their order. The
+    /// list without a querier is for this process. `None` if there are no other queriers.
     pub(crate) fn assign<T: Clone>(
         &self,
         peers: &[PeerQuerier],

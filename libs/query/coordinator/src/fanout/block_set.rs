@@ -1,15 +1,14 @@
-//! Encodes the blocks that a peer should read, and the failures that it reports back.
+//! Encodes the blocks that a peer should read.
 
 use std::sync::Arc;
 
 use clew_catalog::{OBJECT_BYTES_MAX, ObjectKey, TenantBlock};
 use clew_engine::{DeletedNames, decode_ids, encode_ids};
 use clew_model::{ErrorKind, LogBlockMeta, TenantId, TraceId, UnixNanos};
+use clew_proto::query::v1::BlockSet;
 use clew_proto::query::v1::block_set::{Block, NameHashes};
-use clew_proto::query::v1::{BlockFailure, BlockSet};
 use clew_runtime::ServiceError;
 
-use super::local_blocks::UnreadableBlock;
 use crate::error::to_service_error;
 use crate::snapshot::block_ref::BlockRef;
 
@@ -145,24 +144,6 @@ fn decode_logs(logs: &Block) -> LogBlockMeta {
         detached: logs.splits,
         orphan_check: None,
     }
-}
-
-pub(crate) fn encode_failures(failed: Vec<UnreadableBlock>) -> Vec<BlockFailure> {
-    let failure = |UnreadableBlock { block, kind, why }| BlockFailure {
-        block: u32::try_from(block).unwrap_or(u32::MAX),
-        kind: kind.as_str().to_owned(),
-        message: why,
-    };
-    failed.into_iter().map(failure).collect()
-}
-
-pub(crate) fn decode_failures(failed: Vec<BlockFailure>) -> Vec<UnreadableBlock> {
-    let failure = |BlockFailure { block, kind, message }| UnreadableBlock {
-        block: usize::try_from(block).unwrap_or(usize::MAX),
-        kind: ErrorKind::from_name(&kind).unwrap_or(ErrorKind::Internal),
-        why: message,
-    };
-    failed.into_iter().map(failure).collect()
 }
 
 fn invalid(message: impl Into<String>) -> ServiceError {

@@ -5,8 +5,8 @@ use std::pin::pin;
 
 use clew_model::ErrorKind;
 use clew_net::rpc::MESSAGE_BYTES_MAX;
-use clew_proto::query::v1::LeafRequest;
 use clew_proto::query::v1::leaf_request::LeafSources;
+use clew_proto::query::v1::{BlockFailure, LeafRequest};
 use clew_runtime::ServiceError;
 use futures::future::{Either, join_all, select};
 use tonic::{Code, Status};
@@ -15,7 +15,7 @@ use super::block_placer::BlockClient;
 use super::block_set;
 use super::context::QueryContext;
 use super::leaf_query::{LeafQuery, decode_leaf_response};
-use super::local_blocks::{BlockResults, UnreadableBlock};
+use super::local_blocks::BlockResults;
 use crate::partial::missing::MissingSources;
 use crate::routing::PeerQuerier;
 use crate::snapshot::block_ref::BlockRef;
@@ -35,7 +35,8 @@ impl QueryContext {
         let count = |response: &Q::Response| {
             self.metrics.inspected_spans.inc_by(Q::inspected(response).map_or(0, |of| of.spans));
         };
-        let Some(groups) = self.placer.assign_blocks(&self.router.queriers(), blocks) else {
+        let Some(groups) = self.placer.assign(&self.router.queriers(), blocks, BlockRef::hash)
+        else {
             let BlockResults { value, failed } = self.blocks.execute(blocks, query).await?;
             self.record_failures(snapshot, blocks, failed, missing);
             self.update_cache_gauge();
@@ -81,16 +82,12 @@ impl QueryContext {
         let response = loop {
             let hedge_timer = pin!(self.clock.sleep(self.placer.hedge_after));
             match select(remote.as_mut(), hedge_timer).await {
-                Either::Left((response, _)) => break response,
+                Either::Left((response, _)) => break response?,
                 Either::Right(_) if self.placer.may_hedge(&peer.node) => {}
                 Either::Right(_) => continue,
             }
             match select(remote, local.as_mut()).await {
-                Either::Left((Ok(Some(response)), _)) => break Ok(Some(response)),
-                Either::Left((_, local)) => {
-                    calls.with_label_values(&["failed"]).inc();
-                    return local.await;
-                }
+                Either::Left((response, _)) => break response.ok().flatten(),
                 Either::Right((response, _)) => {
                     calls.with_label_values(&["overtaken"]).inc();
                     self.placer.record_failure(&peer.node);
@@ -98,15 +95,10 @@ impl QueryContext {
                 }
             }
         };
-        match response? {
-            Some(response) => {
-                calls.with_label_values(&["answered"]).inc();
-                Ok(response)
-            }
-            None => {
-                calls.with_label_values(&["failed"]).inc();
-                local.await
-            }
+        calls.with_label_values(&[if response.is_some() { "answered" } else { "failed" }]).inc();
+        match response {
+            Some(response) => Ok(response),
+            None => local.await,
         }
     }
 
@@ -153,7 +145,7 @@ impl QueryContext {
         let response = client.ask(request).await?.into_inner();
         let value =
             decode_leaf_response(query, response.leaf_result).map_err(invalid_response_error)?;
-        Ok(BlockResults { value, failed: block_set::decode_failures(response.failed) })
+        Ok(BlockResults { value, failed: response.failed })
     }
 
     /// Adds the blocks that could not be read to `missing`, and reports damaged ones.
@@ -161,14 +153,14 @@ impl QueryContext {
         &self,
         snapshot: &TenantSnapshot,
         blocks: &[BlockRef],
-        failed: Vec<UnreadableBlock>,
+        failed: Vec<BlockFailure>,
         missing: &mut MissingSources,
     ) {
-        for UnreadableBlock { block, kind, why } in failed {
-            let block = blocks.get(block);
+        for BlockFailure { block, kind, message: why } in failed {
+            let block = blocks.get(block as usize);
             let source = block.map_or_else(|| "a block".to_owned(), BlockRef::display_name);
             match block {
-                Some(block) if kind == ErrorKind::Corrupt => {
+                Some(block) if kind == ErrorKind::Corrupt.as_str() => {
                     self.reports.report_damaged(block.object, &snapshot.tenant, &why);
                 }
                 _ => self.reports.report_unreadable(&source, &why),

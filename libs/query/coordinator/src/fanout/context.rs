@@ -7,7 +7,7 @@ use clew_cluster_client::MetastoreClient;
 use clew_engine::{DiskCache, QueryError};
 use clew_proto::query::v1::Inspected;
 use clew_rollup::RollupOptions;
-use clew_runtime::{Clock, Deps, MemoryBudget, ServiceError};
+use clew_runtime::{Clock, Deps, MemoryBudget, ServiceError, TaskSpawner};
 
 use super::block_placer::BlockPlacer;
 use super::join_cache::JoinCache;
@@ -36,6 +36,7 @@ pub(crate) struct QueryContext {
     pub(crate) caches: CacheBudget,
     pub(super) reports: DamageReports,
     pub(crate) clock: Clock,
+    tasks: TaskSpawner,
     pub(crate) reads: MemoryBudget,
     pub(crate) metrics: Arc<CoordinatorMetrics>,
 }
@@ -76,6 +77,7 @@ impl QueryContext {
             caches,
             reports,
             clock: clock.clone(),
+            tasks: deps.tasks.clone(),
             reads: deps.reads.clone(),
             metrics,
             config,
@@ -97,7 +99,7 @@ impl QueryContext {
         &self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, ServiceError> {
-        self.blocks.compute(work).await
+        self.tasks.compute(work).await.map_err(|error| to_service_error(QueryError::from(error)))
     }
 
     /// Runs a step, and measures its duration in nanoseconds.

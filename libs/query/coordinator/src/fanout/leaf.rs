@@ -6,7 +6,7 @@ use clew_proto::query::v1::leaf_request::{LeafOperation, LeafSources};
 use clew_proto::query::v1::{LeafRequest, LeafResponse};
 use clew_runtime::ServiceError;
 
-use super::block_set::{decode, encode_failures};
+use super::block_set::decode;
 use super::context::QueryContext;
 use super::local_blocks::block_failures;
 use crate::error::to_service_error;
@@ -44,7 +44,7 @@ impl QueryContext {
             self.blocks.cache_filters(candidates);
         }
         let LeafOutcome { response, failed } = outcome.map_err(to_service_error)?;
-        let failed = encode_failures(block_failures(failed, &blocks));
+        let failed = block_failures(failed, &blocks);
         Ok(LeafResponse { leaf_result: Some(response), failed })
     }
 }

@@ -72,12 +72,6 @@ pub(crate) enum FetchDetail<'a> {
     SpanTrees(&'a RollupOptions),
 }
 
-/// Lists attribute names.
-pub(crate) struct TagNamesLeafQuery<'a>(pub(crate) &'a query::TagNamesRequest);
-
-/// Lists the values of an attribute.
-pub(crate) struct TagValuesLeafQuery<'a>(pub(crate) &'a query::TagValuesRequest);
-
 /// Lists traces that may have spans elsewhere.
 pub(crate) struct SplitIdsLeafQuery;
 
@@ -168,7 +162,7 @@ impl LeafQuery for FetchLeafQuery<'_> {
 }
 
 #[async_trait]
-impl LeafQuery for TagNamesLeafQuery<'_> {
+impl LeafQuery for query::TagNamesRequest {
     type Response = query::TagNamesResponse;
 
     fn inspected(response: &query::TagNamesResponse) -> Option<&query::Inspected> {
@@ -176,7 +170,7 @@ impl LeafQuery for TagNamesLeafQuery<'_> {
     }
 
     fn message(&self) -> Message {
-        Message::TagNames(self.0.clone())
+        Message::TagNames(self.clone())
     }
 
     fn decode_response(&self, answer: LeafResult) -> Result<Option<Self::Response>, QueryError> {
@@ -188,12 +182,12 @@ impl LeafQuery for TagNamesLeafQuery<'_> {
         engine: &QueryEngine,
         sources: &[Arc<dyn SpanSource>],
     ) -> Result<LeafOutcome<Self::Response>, QueryError> {
-        engine.tag_names(sources, self.0).await
+        engine.tag_names(sources, self).await
     }
 }
 
 #[async_trait]
-impl LeafQuery for TagValuesLeafQuery<'_> {
+impl LeafQuery for query::TagValuesRequest {
     type Response = query::TagValuesResponse;
 
     fn inspected(response: &query::TagValuesResponse) -> Option<&query::Inspected> {
@@ -201,7 +195,7 @@ impl LeafQuery for TagValuesLeafQuery<'_> {
     }
 
     fn message(&self) -> Message {
-        Message::TagValues(self.0.clone())
+        Message::TagValues(self.clone())
     }
 
     fn decode_response(&self, answer: LeafResult) -> Result<Option<Self::Response>, QueryError> {
@@ -213,7 +207,7 @@ impl LeafQuery for TagValuesLeafQuery<'_> {
         engine: &QueryEngine,
         sources: &[Arc<dyn SpanSource>],
     ) -> Result<LeafOutcome<Self::Response>, QueryError> {
-        engine.tag_values(sources, self.0).await
+        engine.tag_values(sources, self).await
     }
 }
 

@@ -3,18 +3,19 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use clew_block::BlockFooter;
+use clew_block::{BlockFooter, TraceFilter};
 use clew_bucket::Bucket;
+use clew_catalog::ObjectKey;
 use clew_engine::{
-    BlockCache, BlockReader, DiskCache, LeafOutcome, QueryEngine, QueryError, QueryLimits,
-    SourceFailure, SpanSource,
+    BlockCache, BlockReader, DiskCache, LeafOutcome, QueryEngine, QueryLimits, SourceFailure,
+    SpanSource,
 };
-use clew_model::{ErrorKind, TraceId};
-use clew_runtime::{Deps, ServiceError, TaskSpawner};
+use clew_model::TraceId;
+use clew_proto::query::v1::BlockFailure;
+use clew_runtime::{Deps, ServiceError};
 
-use super::filter_cache::TraceFilterCache;
 use super::leaf_query::LeafQuery;
-use crate::cache::CacheBudget;
+use crate::cache::{CacheBudget, CacheKind, MemoryCache};
 use crate::config::CoordinatorConfig;
 use crate::error::to_service_error;
 use crate::snapshot::block_ref::BlockRef;
@@ -27,14 +28,17 @@ const CACHE_BYTES_MIN: u64 = 128 << 20;
 
 /// The blocks that a query reads at once get its memory divided by this.
 const CONCURRENT_READS_SHARE: u64 = 4;
+/// Approximate overhead of a cached filter.
+const FILTER_ENTRY_BYTES: usize = 160;
 
 /// Runs leaf queries on blocks in this process, and owns their caches.
 pub(crate) struct BlockExecutor {
     reader: BlockReader,
     cache: BlockCache,
-    filters: TraceFilterCache,
+    /// A look-up by ID concerns thousands of blocks. Nearly all of them can be excluded by their trace
+    /// ID filter, without opening them or creating a source.
+    filters: MemoryCache<(ObjectKey, u64), Arc<TraceFilter>>,
     engine: QueryEngine,
-    tasks: TaskSpawner,
 }
 
 impl BlockExecutor {
@@ -62,9 +66,9 @@ impl BlockExecutor {
         let reader = BlockReader::new(bucket, cache.clone(), tasks.clone())
             .with_disk_cache(disk)
             .with_read_memory(deps.reads.limit());
-        let engine = QueryEngine::new(tasks.clone(), limits).with_clock(deps.clock.clone());
-        let filters = TraceFilterCache::new(caches);
-        BlockExecutor { reader, cache, filters, engine, tasks }
+        let engine = QueryEngine::new(tasks, limits).with_clock(deps.clock.clone());
+        let filters = caches.cache(CacheKind::TraceFilters);
+        BlockExecutor { reader, cache, filters, engine }
     }
 
     /// Runs a leaf query on `blocks`.
@@ -87,14 +91,6 @@ impl BlockExecutor {
         &self.engine
     }
 
-    /// Runs CPU-heavy work outside of the async threads.
-    pub(crate) async fn compute<T: Send + 'static>(
-        &self,
-        work: impl FnOnce() -> T + Send + 'static,
-    ) -> Result<T, ServiceError> {
-        self.tasks.compute(work).await.map_err(|error| to_service_error(QueryError::from(error)))
-    }
-
     /// The blocks as sources. This does not read anything yet.
     pub(crate) fn sources(&self, blocks: &[BlockRef]) -> Vec<Arc<dyn SpanSource>> {
         let sources = self.reader.sources(blocks.iter().map(block_location));
@@ -108,16 +104,21 @@ impl BlockExecutor {
     /// The blocks that may contain one of the traces, as far as that is known without reading.
     pub(crate) fn candidate_blocks(&self, blocks: &[BlockRef], ids: &[TraceId]) -> Vec<BlockRef> {
         let may_hold = |block: &&BlockRef| {
-            ids.iter().any(|id| block.block.may_hold(id)) && self.filters.may_hold(block, ids)
+            ids.iter().any(|id| block.block.may_hold(id))
+                && self
+                    .filters
+                    .get(&filter_key(block))
+                    .is_none_or(|filter| ids.iter().any(|id| filter.contains(id)))
         };
         blocks.iter().filter(may_hold).cloned().collect()
     }
 
     /// Caches the filters of blocks that were just opened.
     pub(crate) fn cache_filters(&self, blocks: &[BlockRef]) {
-        for block in blocks.iter().filter(|block| !self.filters.contains(block)) {
+        for block in blocks.iter().filter(|block| !self.filters.contains(&filter_key(block))) {
             if let Some(filter) = self.reader.source(block_location(block)).cached_filter() {
-                self.filters.insert(block, filter);
+                let bytes = filter.memory_bytes().saturating_add(FILTER_ENTRY_BYTES);
+                self.filters.insert(filter_key(block), filter, bytes as u64);
             }
         }
     }
@@ -133,31 +134,19 @@ impl BlockExecutor {
 pub(crate) struct BlockResults<T> {
     pub(crate) value: T,
     /// The blocks that could not be read.
-    pub(crate) failed: Vec<UnreadableBlock>,
+    pub(crate) failed: Vec<BlockFailure>,
 }
 
-/// A block that could not be read.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct UnreadableBlock {
-    /// The index of the block in the request.
-    pub(crate) block: usize,
-    pub(crate) kind: ErrorKind,
-    pub(crate) why: String,
-}
-
-/// The blocks that failed, and why.
-pub(crate) fn block_failures(
-    failed: Vec<SourceFailure>,
-    blocks: &[BlockRef],
-) -> Vec<UnreadableBlock> {
+/// The blocks that failed, each with its index in `blocks`.
+pub(crate) fn block_failures(failed: Vec<SourceFailure>, blocks: &[BlockRef]) -> Vec<BlockFailure> {
     if failed.is_empty() {
         return Vec::new();
     }
-    let names = blocks.iter().enumerate().map(|(at, block)| (source_name(block), at));
-    let by_name: BTreeMap<String, usize> = names.collect();
-    let failure = |SourceFailure { source, error }| {
-        let block = by_name.get(source.as_ref()).copied().unwrap_or(usize::MAX);
-        UnreadableBlock { block, kind: error.kind(), why: error.to_string() }
+    let by_name: BTreeMap<String, u32> = blocks.iter().map(source_name).zip(0..).collect();
+    let failure = |SourceFailure { source, error }| BlockFailure {
+        block: by_name.get(source.as_ref()).copied().unwrap_or(u32::MAX),
+        kind: error.kind().as_str().to_owned(),
+        message: error.to_string(),
     };
     failed.into_iter().map(failure).collect()
 }
@@ -165,6 +154,10 @@ pub(crate) fn block_failures(
 /// The name that the engine uses for a block.
 fn source_name(block: &BlockRef) -> String {
     format!("{}@{}", block.object, block.block.offset)
+}
+
+fn filter_key(block: &BlockRef) -> (ObjectKey, u64) {
+    (block.object, block.block.offset)
 }
 
 fn block_location(block: &BlockRef) -> clew_engine::BlockLocation {

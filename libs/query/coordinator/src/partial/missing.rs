@@ -162,6 +162,13 @@ pub struct PartialResult<T> {
     pub missing: MissingSources,
 }
 
+impl<T> PartialResult<T> {
+    /// A response from which nothing is missing.
+    pub fn complete(value: T) -> PartialResult<T> {
+        PartialResult { value, missing: MissingSources::default() }
+    }
+}
+
 /// The name of a shard in messages.
 pub(crate) fn shard_name(shard: u32) -> String {
     format!("shard {shard}")

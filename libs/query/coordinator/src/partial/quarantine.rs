@@ -29,13 +29,6 @@ const REMEMBERED_FOR: Duration = Duration::from_secs(60);
 /// Delay between two attempts to reach the metastore.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 
-#[derive(Debug, Clone)]
-struct DamageReport {
-    object: ObjectKey,
-    tenant: TenantId,
-    reason: String,
-}
-
 /// The reported blocks, with the time of each report.
 type ReportedBlocks = BTreeMap<(TenantId, ObjectKey), Duration>;
 
@@ -44,7 +37,7 @@ type ReportedBlocks = BTreeMap<(TenantId, ObjectKey), Duration>;
 pub(crate) struct DamageReports {
     clock: Clock,
     reported: Arc<Mutex<ReportedBlocks>>,
-    waiting: mpsc::Sender<DamageReport>,
+    waiting: mpsc::Sender<QuarantineBlock>,
     metrics: Arc<CoordinatorMetrics>,
     unreadable: Arc<UnreadableBlockLog>,
 }
@@ -54,7 +47,7 @@ pub struct DamageReporter {
     catalog: MetastoreClient,
     clock: Clock,
     reported: Arc<Mutex<ReportedBlocks>>,
-    waiting: mpsc::Receiver<DamageReport>,
+    waiting: mpsc::Receiver<QuarantineBlock>,
 }
 
 impl DamageReports {
@@ -92,7 +85,8 @@ impl DamageReports {
             if reported.contains_key(&key) || reported.len() >= REMEMBERED_MAX {
                 return;
             }
-            let report = DamageReport { object, tenant: tenant.clone(), reason: reason.to_owned() };
+            let report =
+                QuarantineBlock { object, tenant: tenant.clone(), reason: reason.to_owned() };
             if self.waiting.try_send(report).is_err() {
                 return;
             }
@@ -107,7 +101,9 @@ impl DamageReporter {
     /// Sends reports until `stop`.
     pub async fn run(mut self, stop: StopToken) {
         while let Some(Some(report)) = stop.run_until_stopped(self.waiting.recv()).await {
-            while let Err(error) = self.send(&report).await {
+            // A block that no longer exists needs no quarantine.
+            while let Err(error) = self.catalog.apply(report.clone()).await {
+                let error = ServiceError::from(error);
                 let (object, tenant) = (&report.object, &report.tenant);
                 if !error.kind.is_retryable() {
                     tracing::warn!(%object, %tenant, problem = %error, "cannot quarantine a damaged block");
@@ -120,12 +116,5 @@ impl DamageReporter {
                 }
             }
         }
-    }
-
-    async fn send(&self, report: &DamageReport) -> Result<(), ServiceError> {
-        let DamageReport { object, tenant, reason } = report.clone();
-        // A block that no longer exists needs no quarantine.
-        self.catalog.apply(QuarantineBlock { object, tenant, reason }).await?;
-        Ok(())
     }
 }

@@ -148,7 +148,7 @@ impl QueryCoordinator {
                 };
                 let explanation = QueryExplanation { plan: plan.explain(), steps: Vec::new() };
                 let value = SearchResult { response, explanation, ..SearchResult::default() };
-                return Ok(PartialResult { value, missing: MissingSources::default() });
+                return Ok(PartialResult::complete(value));
             }
             let time_limit = time_limit.filter(|_| plan.page().order == SortOrder::NEWEST_FIRST);
             // Examples are mostly of common values, and come from few blocks.

@@ -223,7 +223,7 @@ impl QueryCoordinator {
                     reservations,
                 })
             };
-            let value = self.context.blocks.compute(finish).await?.map_err(to_service_error)?;
+            let value = self.context.compute(finish).await?.map_err(to_service_error)?;
             Ok(PartialResult { value, missing })
         })
     }

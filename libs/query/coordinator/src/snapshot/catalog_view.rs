@@ -227,9 +227,12 @@ fn decode_error(error: impl std::fmt::Display) -> ServiceError {
 mod tests {
     use clew_catalog::CatalogState;
     use clew_net::rpc::Channel;
-    use clew_proto::metastore::v1::ViewRequest;
-    use clew_proto::metastore::v1::metastore_service_server::MetastoreServiceServer;
+    use clew_proto::metastore::v1::metastore_service_server::{
+        MetastoreService, MetastoreServiceServer,
+    };
+    use clew_proto::metastore::v1::{ApplyRequest, ApplyResponse, ViewRequest};
     use clew_runtime::clock::ManualTime;
+    use tonic::{Request, Response, Status};
 
     use super::*;
 
@@ -238,22 +241,13 @@ mod tests {
     struct UnavailableMetastore;
 
     #[tonic::async_trait]
-    impl clew_proto::metastore::v1::metastore_service_server::MetastoreService
-        for UnavailableMetastore
-    {
-        async fn apply(
-            &self,
-            _: tonic::Request<clew_proto::metastore::v1::ApplyRequest>,
-        ) -> Result<tonic::Response<clew_proto::metastore::v1::ApplyResponse>, tonic::Status>
-        {
-            Err(tonic::Status::unavailable("nobody"))
+    impl MetastoreService for UnavailableMetastore {
+        async fn apply(&self, _: Request<ApplyRequest>) -> Result<Response<ApplyResponse>, Status> {
+            Err(Status::unavailable("nobody"))
         }
 
-        async fn view(
-            &self,
-            _: tonic::Request<ViewRequest>,
-        ) -> Result<tonic::Response<ViewResponse>, tonic::Status> {
-            Err(tonic::Status::unavailable("nobody"))
+        async fn view(&self, _: Request<ViewRequest>) -> Result<Response<ViewResponse>, Status> {
+            Err(Status::unavailable("nobody"))
         }
     }
 
@@ -265,16 +259,8 @@ mod tests {
         let time = ManualTime::default();
         let channel = Channel::local(MetastoreServiceServer::new(UnavailableMetastore));
         let client = MetastoreClient::new(channel, time.clock());
-        (
-            CatalogViewCache::new(
-                client,
-                time.clock(),
-                Duration::from_secs(3),
-                Duration::from_secs(1_800),
-                objects_max,
-            ),
-            time,
-        )
+        let [wait, age_max] = [3, 1_800].map(Duration::from_secs);
+        (CatalogViewCache::new(client, time.clock(), wait, age_max, objects_max), time)
     }
 
     fn response(tenant: &TenantId, revision: u64) -> ViewResponse {

@@ -92,10 +92,7 @@ impl ShardClients {
         &self,
         request: &CutRequest,
     ) -> Result<cut_response::CutResult, ShardSnapshotError> {
-        let call = |client: ShardClient| {
-            let request = request.clone();
-            async move { client.cut(request).await }
-        };
+        let call = |client: ShardClient| client.cut(request.clone());
         match self.call_with_deadline(ShardId(request.shard), call).await {
             Ok(response) => {
                 response.cut_result.ok_or_else(|| invalid_response("an empty response"))

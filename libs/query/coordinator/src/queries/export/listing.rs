@@ -18,7 +18,7 @@ use futures::stream::{self, StreamExt, TryStreamExt};
 use super::policy::{ExportPolicy, is_in_sample};
 use super::{ExportCursor, SNAPSHOTS_MAX, flushed_too_often};
 use crate::coordinator::QueryCoordinator;
-use crate::error::{ReadResult, to_service_error, unless_restarted};
+use crate::error::{ReadError, ReadResult, to_service_error, unless_restarted};
 use crate::fanout::heads::collect_head_responses;
 use crate::fanout::leaf_query::SearchLeafQuery;
 use crate::fanout::scope::QueryScope;
@@ -186,95 +186,87 @@ impl QueryCoordinator {
         cursor: &ExportCursor,
     ) -> Result<TraceListing, ServiceError> {
         for _ in 0..SNAPSHOTS_MAX {
-            let shards = ShardSelection::Sample(cursor.shard_share, cursor.range);
-            let mut snapshot = self.context.snapshots.take(tenant, shards).await?;
-            let mut missing = std::mem::take(&mut snapshot.missing);
-            snapshot.report_known_missing(cursor.range, &mut missing);
-            let scope = QueryScope::new(&self.context, &snapshot, cursor.range, false);
-            let has_logs = scope.has_logs();
-            let selectors = ValueSelector::all_of(cursor.plan.query());
-            let located = Box::pin(scope.locate_matches(&selectors, ThinnedBlocks::Ignored)).await;
-            let Some(location) = unless_restarted(located)? else {
-                self.context.metrics.restarts.inc();
-                continue;
-            };
-            let paused = Box::pin(paused_traces(scope, cursor, &selectors)).await;
-            let Some(paused) = unless_restarted(paused)? else {
-                self.context.metrics.restarts.inc();
-                continue;
-            };
-            let paused_range = paused.scope(scope).map(|scope| scope.range);
-            let scope = location.narrow(scope);
-            let Some(detached) = unless_restarted(
-                scope.detached_traces(cursor.plan.log_plan(), &mut missing).await,
-            )?
-            else {
-                self.context.metrics.restarts.inc();
-                continue;
-            };
-            let split =
-                scope.split_set(&mut missing).await?.union(&detached.ids).union(&paused.ids());
-            // Within a shard, the later fragment has the mark. So heads need few of those in blocks.
-            let of_heads = match split.ids().len() as u64 <= self.context.config.split_set_max {
-                true => split.clone(),
-                false => {
-                    let away = scope.cross_shard_traces(&mut missing).await?.union(&detached.ids);
-                    snapshot.head_split_ids.values().fold(away, |all, ids| all.union(ids))
-                }
-            };
-            cursor.policy.check_sources(&missing)?;
-            let request = query::SearchRequest {
-                tenant: tenant.to_string(),
-                split_ids: encode_ids(of_heads.ids()).into(),
-                limit: HEAD_PAGE_TRACES,
-                spans_per_spanset: 1,
-                ..cursor.request.clone()
-            };
-            let plan = SearchPlan::new(cursor.plan.query(), &request).map_err(to_service_error)?;
-            let heads = stream::iter(scope.snapshot.cuts.clone())
-                .map(|cut| self.list_head(&snapshot, cut, request.clone(), &plan, &cursor.policy))
-                .buffered(HEADS_AT_ONCE);
-            let heads: Vec<Option<HeadCandidates>> = heads.try_collect().await?;
-            let Some(heads) = heads.into_iter().collect::<Option<Vec<_>>>() else {
-                self.context.metrics.restarts.inc();
-                continue;
-            };
-            let is_wide = !split.is_empty() && cursor.blocks_max.is_none();
-            let blocks = scope.snapshot.blocks_in(cursor.range, self.context.horizon(), is_wide);
-            // The rest can take hours, and reads no head of this snapshot.
-            snapshot.cut_guards.clear();
-            let one_in =
-                cursor.blocks_max.map_or(1, |max| blocks.len().div_ceil(max.max(1)).max(1));
-            let (mut spare_blocks, mut positions) = (blocks, 0usize..);
-            let is_chosen =
-                |_: &mut BlockRef| positions.next().is_some_and(|at| at.is_multiple_of(one_in));
-            let blocks = spare_blocks.extract_if(.., is_chosen).collect();
-            let mut listing = TraceListing {
-                plan: cursor.plan.with_split(&split),
-                snapshot,
-                blocks,
-                spare_blocks,
-                is_split_listed: vec![false; split.ids().len()],
-                split,
-                groups: VecDeque::new(),
-                position: 0,
-                listed: 0,
-                policy: Arc::clone(&cursor.policy),
-                one_in: 1,
-                has_logs,
-            };
-            if let Some(range) = paused_range {
-                listing.add_split(paused.ids().ids().to_vec(), range);
+            if let Some(listing) = unless_restarted(self.list_snapshot(tenant, cursor).await)? {
+                return Ok(listing);
             }
-            for HeadCandidates { mut whole, mut split } in heads {
-                split.extend(whole.ids.extract_if(.., |id| listing.split.contains(id)));
-                listing.add_group(whole);
-                listing.add_split(split, cursor.range);
-            }
-            listing.add_split(detached.ids.ids().to_vec(), cursor.range);
-            return Ok(listing);
+            self.context.metrics.restarts.inc();
         }
         Err(flushed_too_often())
+    }
+
+    async fn list_snapshot(
+        &self,
+        tenant: &TenantId,
+        cursor: &ExportCursor,
+    ) -> ReadResult<TraceListing> {
+        let shards = ShardSelection::Sample(cursor.shard_share, cursor.range);
+        let mut snapshot = self.context.snapshots.take(tenant, shards).await?;
+        let mut missing = std::mem::take(&mut snapshot.missing);
+        snapshot.report_known_missing(cursor.range, &mut missing);
+        let scope = QueryScope::new(&self.context, &snapshot, cursor.range, false);
+        let has_logs = scope.has_logs();
+        let selectors = ValueSelector::all_of(cursor.plan.query());
+        let location = Box::pin(scope.locate_matches(&selectors, ThinnedBlocks::Ignored)).await?;
+        let paused = Box::pin(paused_traces(scope, cursor, &selectors)).await?;
+        let paused_range = paused.scope(scope).map(|scope| scope.range);
+        let scope = location.narrow(scope);
+        let detached = scope.detached_traces(cursor.plan.log_plan(), &mut missing).await?;
+        let split = scope.split_set(&mut missing).await?.union(&detached.ids).union(&paused.ids());
+        // Within a shard, the later fragment has the mark. So heads need few of those in blocks.
+        let of_heads = match split.ids().len() as u64 <= self.context.config.split_set_max {
+            true => split.clone(),
+            false => {
+                let away = scope.cross_shard_traces(&mut missing).await?.union(&detached.ids);
+                snapshot.head_split_ids.values().fold(away, |all, ids| all.union(ids))
+            }
+        };
+        cursor.policy.check_sources(&missing)?;
+        let request = query::SearchRequest {
+            tenant: tenant.to_string(),
+            split_ids: encode_ids(of_heads.ids()).into(),
+            limit: HEAD_PAGE_TRACES,
+            spans_per_spanset: 1,
+            ..cursor.request.clone()
+        };
+        let plan = SearchPlan::new(cursor.plan.query(), &request).map_err(to_service_error)?;
+        let heads = stream::iter(scope.snapshot.cuts.clone())
+            .map(|cut| self.list_head(&snapshot, cut, request.clone(), &plan, &cursor.policy))
+            .buffered(HEADS_AT_ONCE);
+        let heads: Vec<Option<HeadCandidates>> = heads.try_collect().await?;
+        let heads: Vec<_> = heads.into_iter().collect::<Option<_>>().ok_or(ReadError::Restart)?;
+        let is_wide = !split.is_empty() && cursor.blocks_max.is_none();
+        let blocks = scope.snapshot.blocks_in(cursor.range, self.context.horizon(), is_wide);
+        // The rest can take hours, and reads no head of this snapshot.
+        snapshot.cut_guards.clear();
+        let one_in = cursor.blocks_max.map_or(1, |max| blocks.len().div_ceil(max.max(1)).max(1));
+        let (mut spare_blocks, mut positions) = (blocks, 0usize..);
+        let is_chosen =
+            |_: &mut BlockRef| positions.next().is_some_and(|at| at.is_multiple_of(one_in));
+        let blocks = spare_blocks.extract_if(.., is_chosen).collect();
+        let mut listing = TraceListing {
+            plan: cursor.plan.with_split(&split),
+            snapshot,
+            blocks,
+            spare_blocks,
+            is_split_listed: vec![false; split.ids().len()],
+            split,
+            groups: VecDeque::new(),
+            position: 0,
+            listed: 0,
+            policy: Arc::clone(&cursor.policy),
+            one_in: 1,
+            has_logs,
+        };
+        if let Some(range) = paused_range {
+            listing.add_split(paused.ids().ids().to_vec(), range);
+        }
+        for HeadCandidates { mut whole, mut split } in heads {
+            split.extend(whole.ids.extract_if(.., |id| listing.split.contains(id)));
+            listing.add_group(whole);
+            listing.add_split(split, cursor.range);
+        }
+        listing.add_split(detached.ids.ids().to_vec(), cursor.range);
+        Ok(listing)
     }
 
     /// Searches a head page by page, newest first. `None` if it was flushed in the meantime.

@@ -31,6 +31,7 @@ const PARTITION_MEMORY_DIVISOR: u64 = 8;
 const RETRY_MEMORY_DIVISOR: usize = 4;
 
 /// What the passes so far have read.
+#[derive(Default)]
 struct PassTotals {
     passes: usize,
     extent: SearchExtent,
@@ -110,14 +111,7 @@ impl QueryCoordinator {
         let mut evaluator = MetricsEvaluator::new(&metrics.expr, self.series_options(metrics));
         let mut partition = self.first_partition(evaluator.partitionable(), tenants.len());
         let mut reservation = memory_budget::new_reservation();
-        let mut totals = PassTotals {
-            passes: 0,
-            extent: SearchExtent::default(),
-            coverage: SpanCoverage::default(),
-            steps: Vec::new(),
-            cost: StepCost::new("all", 0),
-            missing: MissingSources::default(),
-        };
+        let mut totals = PassTotals::default();
         while totals.passes == 0 || partition.is_some() {
             if totals.passes == PASSES_MAX {
                 return Err(too_many_passes_error());

@@ -12,18 +12,14 @@ use clew_engine::{
 use clew_model::{TimeRange, Trace, TraceId};
 use clew_proto::query::v1::leaf_request::LeafOperation;
 use clew_proto::query::v1::leaf_response::LeafResult;
-use clew_proto::query::v1::{
-    TagNamesRequest, TagNamesResponse, TagValuesRequest, TagValuesResponse,
-};
+use clew_proto::query::v1::{TagNamesRequest, TagValuesRequest};
 use clew_runtime::ServiceError;
 use clew_traceql::AttributeScope;
 use futures::StreamExt;
 use prost::Message;
 
 use crate::error::{ReadResult, to_service_error};
-use crate::fanout::leaf_query::{
-    LeafQuery, TagNamesLeafQuery, TagValuesLeafQuery, decode_leaf_response,
-};
+use crate::fanout::leaf_query::{LeafQuery, decode_leaf_response};
 use crate::fanout::scope::QueryScope;
 use crate::partial::missing::MissingSources;
 use crate::request::leaf_bounds;
@@ -35,14 +31,14 @@ use crate::split::paused::{PauseQuery, PausedTraces};
 
 /// What differs between a request for names and one for values.
 #[async_trait]
-pub(crate) trait TagRequest: Send + Sync + Clone + 'static {
-    type Response: Message + 'static;
-
+pub(crate) trait TagRequest:
+    LeafQuery<Response: Message + 'static> + Send + Clone + 'static
+{
     fn with_scope(&self, range: TimeRange, split: &SplitSet) -> Self;
     fn log_plan(&self) -> Option<Arc<LogPlan>>;
     /// The part of the request that is about events, without its query.
     fn for_events(&self) -> Option<Self>;
-    fn leaf_query(&self) -> impl LeafQuery<Response = Self::Response> + Send;
+
     async fn list_traces(
         &self,
         engine: &QueryEngine,
@@ -132,8 +128,7 @@ impl<R: TagRequest> TagScan<R> {
             sum = context.compute(add).await?.map_err(to_service_error)?;
         }
         let request = self.request.with_scope(range, none);
-        let mut responses =
-            scope.query_leaves(&unsummarised, &request.leaf_query(), missing).await?;
+        let mut responses = scope.query_leaves(&unsummarised, &request, missing).await?;
         responses.push(sum);
         Ok(self.request.merge(responses))
     }
@@ -146,7 +141,7 @@ impl<R: TagRequest> TagScan<R> {
     ) -> ReadResult<R::Response> {
         let (request, blocks) =
             (self.request.with_scope(scope.range, split), scope.blocks(!split.is_empty(), missing));
-        let responses = scope.query_leaves(&blocks, &request.leaf_query(), missing).await?;
+        let responses = scope.query_leaves(&blocks, &request, missing).await?;
         Ok(self.merge_with_candidates(responses))
     }
 
@@ -205,7 +200,7 @@ impl<R: TagRequest> ShardQuery for TagScan<R> {
     }
 
     fn message(&self) -> LeafOperation {
-        self.request.leaf_query().message()
+        self.request.message()
     }
 
     fn encode(partial: Self::Partial) -> Result<LeafResult, ServiceError> {
@@ -213,7 +208,7 @@ impl<R: TagRequest> ShardQuery for TagScan<R> {
     }
 
     fn decode(&self, answer: Option<LeafResult>) -> Result<Self::Partial, ServiceError> {
-        decode_leaf_response(&self.request.leaf_query(), answer)
+        decode_leaf_response(&self.request, answer)
     }
 }
 
@@ -247,8 +242,6 @@ impl<R: TagRequest> TraceQuery for TagScan<R> {
 
 #[async_trait]
 impl TagRequest for TagNamesRequest {
-    type Response = TagNamesResponse;
-
     fn log_plan(&self) -> Option<Arc<LogPlan>> {
         tag_query_log_plan(&self.query, None, &self.scope)
     }
@@ -271,10 +264,6 @@ impl TagRequest for TagNamesRequest {
             split_ids: encode_ids(split.ids()).into(),
             ..self.clone()
         }
-    }
-
-    fn leaf_query(&self) -> impl LeafQuery<Response = Self::Response> + Send {
-        TagNamesLeafQuery(self)
     }
 
     async fn list_traces(
@@ -312,8 +301,6 @@ impl TagRequest for TagNamesRequest {
 
 #[async_trait]
 impl TagRequest for TagValuesRequest {
-    type Response = TagValuesResponse;
-
     fn log_plan(&self) -> Option<Arc<LogPlan>> {
         tag_query_log_plan(&self.query, Some(&TagField::parse(&self.tag).ok()?), "")
     }
@@ -334,10 +321,6 @@ impl TagRequest for TagValuesRequest {
             split_ids: encode_ids(split.ids()).into(),
             ..self.clone()
         }
-    }
-
-    fn leaf_query(&self) -> impl LeafQuery<Response = Self::Response> + Send {
-        TagValuesLeafQuery(self)
     }
 
     async fn list_traces(
