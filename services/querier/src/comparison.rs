@@ -42,16 +42,8 @@ impl ComparedPeriods {
         ComparedPeriods::resolve_up_to(LENGTH_MAX, query, limits, now)
     }
 
-    /// For a route that takes longer steps in a longer range.
-    pub(crate) fn resolve_unbounded(
-        query: ComparisonQuery,
-        limits: &QueryConfig,
-        now: UnixNanos,
-    ) -> Result<ComparedPeriods, ApiError> {
-        ComparedPeriods::resolve_up_to(Duration::MAX, query, limits, now)
-    }
-
-    fn resolve_up_to(
+    /// For a route that takes longer steps in a longer range, and so allows another length.
+    pub(crate) fn resolve_up_to(
         length_max: Duration,
         query: ComparisonQuery,
         limits: &QueryConfig,

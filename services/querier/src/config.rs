@@ -4,6 +4,7 @@ mod link_patterns;
 mod receivers;
 mod warnings;
 
+use std::fmt::Display;
 use std::time::Duration;
 
 use clew_analysis::usage::RetentionPolicy;
@@ -16,6 +17,10 @@ use clew_rollup::RollupOptions;
 use clew_ruler::{IncidentsConfig, RemoteWriteConfig, RulerConfig, SloConfig};
 use clew_runtime::units::{AutoBytes, ByteSize, HumanDuration};
 use serde::{Deserialize, Serialize};
+
+use crate::mcp::origin::parse_origin;
+
+const URL: &str = "an http:// or https:// URL";
 
 /// Settings of the querier.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -222,11 +227,7 @@ pub enum QuerierBuildError {
 
 impl QuerierBuildError {
     pub const fn kind(&self) -> ErrorKind {
-        match self {
-            QuerierBuildError::Setting { .. } | QuerierBuildError::DiskCache { .. } => {
-                ErrorKind::Invalid
-            }
-        }
+        ErrorKind::Invalid
     }
 }
 
@@ -271,144 +272,90 @@ impl QuerierConfig {
     /// [`QuerierBuildError::Setting`] for the first invalid setting.
     pub fn validate(&self) -> Result<(), QuerierBuildError> {
         link_patterns::validate(&self.link_patterns)?;
+        self.validate_addresses()?;
+        self.validate_limits()?;
+        self.validate_receivers()
+    }
+
+    fn validate_addresses(&self) -> Result<(), QuerierBuildError> {
+        let is_url = |url: &String| url.starts_with("http://") || url.starts_with("https://");
+        let origins = &self.mcp_allowed_origins;
+        let are_origins = origins.iter().all(|origin| parse_origin(origin).is_some());
+        let allowed = "http:// or https:// URLs without wildcards";
+        require(are_origins, "mcp_allowed_origins", origins.join(", "), allowed)?;
+        for (key, url) in [
+            ("import_otlp_url", &self.import_otlp_url),
+            ("logs_url", &self.logs_url),
+            ("slo.ui_url", &self.slo.ui_url),
+        ] {
+            require(url.is_empty() || is_url(url), key, url, URL)?;
+        }
+        let urls = &self.slo.alertmanagers;
+        let shown = Vec::from_iter(urls.iter().map(|url| hide_password(url))).join(",");
+        require(urls.iter().all(is_url), "slo.alertmanagers", shown, "http:// or https:// URLs")?;
+
+        let RemoteWriteConfig { url, tenants, .. } = &self.remote_write;
+        require(url.is_empty() || is_url(url), "remote_write.url", hide_password(url), URL)?;
+        if !url.is_empty() && self.multitenancy_enabled {
+            let are_valid = tenants.iter().all(|name| TenantId::parse(name).is_ok());
+            let allowed = "the names of tenants, at least one with multitenancy_enabled";
+            require(
+                are_valid && !tenants.is_empty(),
+                "remote_write.tenants",
+                tenants.join(","),
+                allowed,
+            )?;
+        }
+
         let prefix = self.http_api_prefix.as_str();
         let plain = |c: char| c.is_ascii_alphanumeric() || "/-_.~".contains(c);
-        let prefix_fits = prefix.is_empty()
+        let is_path = prefix.is_empty()
             || prefix.starts_with('/') && !prefix.ends_with('/') && prefix.chars().all(plain);
-        let query = &self.query;
-        let at_least_one = "at least 1";
+        require(is_path, "http_api_prefix", format!("{prefix:?}"), "a path such as /tempo")
+    }
+
+    fn validate_limits(&self) -> Result<(), QuerierBuildError> {
+        let positive = |key, count: usize| require(count > 0, key, count, "at least 1");
+        let lasting =
+            |key, time: HumanDuration| require(!time.0.is_zero(), key, time, "more than 0s");
+
+        let (queries, percent) = (self.concurrent_queries_max, self.tenant_queries_percent);
+        positive("tenants_per_query_max", self.tenants_per_query_max)?;
+        require(
+            (1..=1 << 20).contains(&queries),
+            "concurrent_queries_max",
+            queries,
+            "1 to 1048576",
+        )?;
+        require((1..=100).contains(&percent), "tenant_queries_percent", percent, "1 to 100")?;
+        positive("concurrent_reads_max", self.concurrent_reads_max)?;
+        lasting("query_timeout", self.query_timeout)?;
+
         let disk = &self.disk_cache;
-        let receiver = &self.remote_write;
-        let is_address = |url: &str| url.starts_with("http://") || url.starts_with("https://");
-        let is_off = receiver.url.is_empty();
-        let checks: [(&'static str, bool, String, &'static str); 19] = [
-            (
-                "mcp_allowed_origins",
-                self.mcp_allowed_origins
-                    .iter()
-                    .all(|origin| crate::mcp::origin::parse_origin(origin).is_some()),
-                self.mcp_allowed_origins.join(", "),
-                "http:// or https:// URLs without wildcards",
-            ),
-            (
-                "import_otlp_url",
-                self.import_otlp_url.is_empty() || is_address(&self.import_otlp_url),
-                self.import_otlp_url.clone(),
-                "an http:// or https:// URL",
-            ),
-            (
-                "logs_url",
-                self.logs_url.is_empty() || is_address(&self.logs_url),
-                self.logs_url.clone(),
-                "an http:// or https:// URL",
-            ),
-            (
-                "slo.ui_url",
-                self.slo.ui_url.is_empty() || is_address(&self.slo.ui_url),
-                self.slo.ui_url.clone(),
-                "an http:// or https:// URL",
-            ),
-            (
-                "slo.alertmanagers",
-                self.slo.alertmanagers.iter().all(|url| is_address(url)),
-                self.slo
-                    .alertmanagers
-                    .iter()
-                    .map(|url| hide_password(url))
-                    .collect::<Vec<_>>()
-                    .join(","),
-                "http:// or https:// URLs",
-            ),
-            (
-                "remote_write.url",
-                is_off || is_address(&receiver.url),
-                hide_password(&receiver.url),
-                "an http:// or https:// URL",
-            ),
-            (
-                "remote_write.tenants",
-                is_off
-                    || !self.multitenancy_enabled
-                    || !receiver.tenants.is_empty()
-                        && receiver.tenants.iter().all(|name| TenantId::parse(name).is_ok()),
-                receiver.tenants.join(","),
-                "the names of tenants, at least one with multitenancy_enabled",
-            ),
-            ("http_api_prefix", prefix_fits, format!("{prefix:?}"), "a path such as /tempo"),
-            (
-                "tenants_per_query_max",
-                self.tenants_per_query_max > 0,
-                self.tenants_per_query_max.to_string(),
-                at_least_one,
-            ),
-            (
-                "concurrent_queries_max",
-                (1..=1 << 20).contains(&self.concurrent_queries_max),
-                self.concurrent_queries_max.to_string(),
-                "1 to 1048576",
-            ),
-            (
-                "tenant_queries_percent",
-                (1..=100).contains(&self.tenant_queries_percent),
-                self.tenant_queries_percent.to_string(),
-                "1 to 100",
-            ),
-            (
-                "concurrent_reads_max",
-                self.concurrent_reads_max > 0,
-                self.concurrent_reads_max.to_string(),
-                at_least_one,
-            ),
-            (
-                "query_timeout",
-                !self.query_timeout.0.is_zero(),
-                self.query_timeout.to_string(),
-                "more than 0s",
-            ),
-            (
-                "disk_cache.bytes",
-                disk.path.is_empty() || disk.bytes >= ByteSize::mebi(64),
-                disk.bytes.to_string(),
-                "64MiB and more",
-            ),
-            (
-                "disk_cache.age_max",
-                !disk.age_max.0.is_zero(),
-                disk.age_max.to_string(),
-                "more than 0s",
-            ),
-            (
-                "query.default_limit",
-                query.default_limit > 0
-                    && (query.limit_max == 0 || query.default_limit <= query.limit_max),
-                query.default_limit.to_string(),
-                "1 to query.limit_max",
-            ),
-            (
-                "query.expression_bytes_max",
-                (1..=128 << 10).contains(&query.expression_bytes_max.0),
-                query.expression_bytes_max.to_string(),
-                "1 to 128KiB",
-            ),
-            (
-                "query.series_max",
-                query.series_max != Some(0),
-                query.traceql_series_max().to_string(),
-                at_least_one,
-            ),
-            (
-                "query.samples_max",
-                query.samples_max > 0,
-                query.samples_max.to_string(),
-                at_least_one,
-            ),
-        ];
-        match checks.into_iter().find(|(_, fits, _, _)| !fits) {
-            Some((key, _, value, allowed)) => {
-                Err(QuerierBuildError::Setting { key, value, allowed })
-            }
-            None => self.validate_receivers(),
-        }
+        let is_enough = disk.path.is_empty() || disk.bytes >= ByteSize::mebi(64);
+        require(is_enough, "disk_cache.bytes", disk.bytes, "64MiB and more")?;
+        lasting("disk_cache.age_max", disk.age_max)?;
+
+        let QueryConfig { default_limit, limit_max, expression_bytes_max, .. } = self.query;
+        let fits = default_limit > 0 && (limit_max == 0 || default_limit <= limit_max);
+        require(fits, "query.default_limit", default_limit, "1 to query.limit_max")?;
+        let fits = (1..=128 << 10).contains(&expression_bytes_max.0);
+        require(fits, "query.expression_bytes_max", expression_bytes_max, "1 to 128KiB")?;
+        require(self.query.series_max != Some(0), "query.series_max", 0, "at least 1")?;
+        positive("query.samples_max", self.query.samples_max)
+    }
+}
+
+/// Refuses the `value` of a setting unless it `is_valid`.
+fn require(
+    is_valid: bool,
+    key: &'static str,
+    value: impl Display,
+    allowed: &'static str,
+) -> Result<(), QuerierBuildError> {
+    match is_valid {
+        true => Ok(()),
+        false => Err(QuerierBuildError::Setting { key, value: value.to_string(), allowed }),
     }
 }
 

@@ -1,6 +1,7 @@
 //! `GET /api/diagnose`: why requests are slow, or fail.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use clew_analysis::TenantReader;
 use clew_analysis::diagnose::{
@@ -10,7 +11,7 @@ use clew_analysis::diagnose::{
 use clew_api::diagnose::{DEFAULT_QUANTILE, DiagnoseQuery, DiagnoseResponse, Symptom};
 use clew_api::params::ParamError;
 use clew_api::{PartialNotice, parse_variant};
-use clew_coordinator::{PartialResult, QueryConfig, ReadFreshness};
+use clew_coordinator::{PartialResult, QueryConfig};
 use clew_diagnose::encode::build_response;
 use clew_model::{TenantId, UnixNanos};
 use clew_slo::Slo;
@@ -20,7 +21,7 @@ use crate::comparison::{ComparedPeriods, parse_comparison, validate_filter};
 use crate::http::error::ApiError;
 use crate::http::query::{QueryHandler, QueryOutcome};
 use crate::http::query_string::QueryParams;
-use crate::http::results_cache::{CacheableResult, ResultKey};
+use crate::http::results_cache::CacheableResult;
 use crate::incidents::mark_expected_causes;
 use crate::scope::{resolve_scope, resolve_service};
 use crate::state::QuerierState;
@@ -75,9 +76,6 @@ async fn begin_shared(
     tenants: &[TenantId],
     request: &DiagnoseRequest,
 ) -> QueryOutcome<Arc<PreliminaryDiagnosis>> {
-    let clock = &api.deps.clock;
-    let freshness = ReadFreshness::current().unwrap_or_else(|| ReadFreshness::new(clock, None));
-    let key = ResultKey::of_request(DiagnoseQuery::ROUTE, tenants, request);
     let read = Box::pin(async {
         let reader = TenantReader::new(&api.coordinator, tenants);
         let sampler = find_sampler(api, tenants, &request.query.window).await?;
@@ -86,7 +84,7 @@ async fn begin_shared(
         missing.merge(sampler.missing);
         Ok(PartialResult { value: Arc::new(value), missing })
     });
-    Ok(api.diagnoses.get_or_run(key, clock, &freshness, read).await?.body)
+    api.diagnoses.share(&api.deps.clock, tenants, request, read).await
 }
 
 impl CacheableResult for Arc<PreliminaryDiagnosis> {
@@ -120,7 +118,7 @@ fn resolve(
     now: UnixNanos,
 ) -> Result<DiagnoseRequest, ApiError> {
     let ComparedPeriods { window, baseline } =
-        ComparedPeriods::resolve_unbounded(comparison, limits, now)?;
+        ComparedPeriods::resolve_up_to(Duration::MAX, comparison, limits, now)?;
     let filter = validate_filter(q, limits)?;
     if slo.is_some() && filter.is_some() {
         return Err(ApiError::bad_request("give either slo or q; an SLO has its own filter"));

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use axum::body::Body;
 use axum::extract::State;
-use axum::response::{IntoResponse, Response};
+use axum::response::{IntoResponse as _, Response};
 use bytes::Bytes;
 use clew_coordinator::queries::export::{ExportCursor, ExportStep};
 use clew_coordinator::request::SearchRequest;
@@ -24,7 +24,8 @@ use clew_model::{TenantId, UnixNanos};
 use clew_runtime::ServiceError;
 use clew_runtime::memory_budget::{self, MemoryReservation};
 use futures::stream::{self, Stream, StreamExt};
-use http::{HeaderMap, StatusCode, Uri, Version};
+use http::request::Parts;
+use http::{StatusCode, Version};
 
 use self::pending_rows::PendingRows;
 use crate::http::admission::run_admitted;
@@ -77,21 +78,10 @@ struct ExportStream {
 
 pub(crate) async fn export(
     State(api): State<Arc<QuerierState>>,
-    version: Version,
-    uri: Uri,
-    headers: HeaderMap,
-) -> Response {
-    respond(api, version, &uri, &headers).await.unwrap_or_else(IntoResponse::into_response)
-}
-
-async fn respond(
-    api: Arc<QuerierState>,
-    version: Version,
-    uri: &Uri,
-    headers: &HeaderMap,
+    head: Parts,
 ) -> Result<Response, ApiError> {
-    let tenants = request_tenants(headers, &api.config).unwrap_or_default();
-    let start = async { ExportStream::new(&api, version, uri, headers) };
+    let tenants = request_tenants(&head.headers, &api.config).unwrap_or_default();
+    let start = async { ExportStream::new(&api, &head) };
     let mut export = run_admitted(&api, "export", &tenants, start, |_| 200).await?;
     // The response begins after the first batch, so that most failures get a status.
     let first = loop {
@@ -149,19 +139,14 @@ fn parse_table_options(parameters: &QueryParams) -> Result<TableOptions, ApiErro
 }
 
 impl ExportStream {
-    fn new(
-        api: &Arc<QuerierState>,
-        version: Version,
-        uri: &Uri,
-        headers: &HeaderMap,
-    ) -> Result<ExportStream, ApiError> {
-        if version < Version::HTTP_11 {
+    fn new(api: &Arc<QuerierState>, head: &Parts) -> Result<ExportStream, ApiError> {
+        if head.version < Version::HTTP_11 {
             let message = "an export needs HTTP/1.1 or later, because HTTP/1.0 cannot show that \
                            a response is incomplete; in nginx, set proxy_http_version 1.1";
             return Err(ApiError::bad_request(message));
         }
-        let tenants = request_tenants(headers, &api.config)?;
-        let parameters = QueryParams::parse(uri.query().unwrap_or(""))?;
+        let tenants = request_tenants(&head.headers, &api.config)?;
+        let parameters = QueryParams::from_url(&head.uri)?;
         let search = parse_request(api, &tenants, &parameters)?;
         let format = parameters.get("format").map_or(Ok(ExportFormat::JsonLines), str::parse);
         let format =

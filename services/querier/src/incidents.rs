@@ -17,7 +17,7 @@ use clew_api::incidents::{
 };
 use clew_api::params::{ParamError, TimeBounds, parse_bool, require_length};
 use clew_api::{ApiQuery as _, ScopeQuery, parse_variant};
-use clew_coordinator::{MissingSources, PartialResult};
+use clew_coordinator::PartialResult;
 use clew_diagnose::Cause;
 use clew_incident::{Incident, IncidentId, TrackedFault};
 use clew_model::time::parse_timestamp;
@@ -135,7 +135,7 @@ impl QueryHandler for IncidentsQuery {
             routines,
             warning: watch_warning(api).await,
         };
-        Ok(PartialResult { value, missing: MissingSources::default() })
+        Ok(PartialResult::complete(value))
     }
 }
 
@@ -277,7 +277,7 @@ pub(crate) fn not_found(id: IncidentId) -> ApiError {
 async fn list(State(api): State<Arc<QuerierState>>, head: Parts) -> Response {
     run_limited(&api, IncidentsQuery::ROUTE, &head.headers, async {
         let tenants = request_tenants(&head.headers, &api.config)?;
-        let query = IncidentsQuery::parse(&QueryParams::parse(head.uri.query().unwrap_or(""))?)?;
+        let query = IncidentsQuery::parse(&QueryParams::from_url(&head.uri)?)?;
         serialize_json(&query.run(&api, &tenants).await?.value)
     })
     .await
@@ -293,7 +293,7 @@ async fn show(
             return Err(ApiError::new(StatusCode::METHOD_NOT_ALLOWED, "use GET"));
         }
         let tenants = request_tenants(&head.headers, &api.config)?;
-        let parameters = QueryParams::parse(head.uri.query().unwrap_or(""))?;
+        let parameters = QueryParams::from_url(&head.uri)?;
         let report = find_report(&api, &tenants, &id).await?;
         match parameters.get("format") {
             None | Some("json") => serialize_json(&report),
@@ -324,7 +324,7 @@ async fn accept(
         };
         let who = head.extensions.get::<Arc<Credential>>().map_or("", |who| who.name.as_str());
         let (id, now) = (parse_id(&id)?, api.deps.clock.now_unix());
-        let parameters = QueryParams::parse(head.uri.query().unwrap_or(""))?;
+        let parameters = QueryParams::from_url(&head.uri)?;
         let owner =
             parameters.get("owner").map(|name| if name == ScopeQuery::NONE { "" } else { name });
         let mutes = api.ruler.mutes(tenant).await?;

@@ -32,6 +32,7 @@ use crate::http::admission::try_run_limited;
 use crate::http::body::receive_body;
 use crate::http::error::ApiError;
 use crate::http::partial::{PartialMark, TRACE_TOO_LARGE};
+use crate::http::query::QueryOutcome;
 use crate::state::QuerierState;
 use crate::trace_reader::{FetchedTrace, TraceReader};
 
@@ -153,7 +154,7 @@ async fn execute(
     endpoint: JaegerEndpoint,
     path: &str,
     parameters: &JaegerParams,
-) -> Result<PartialResult<Response>, ApiError> {
+) -> QueryOutcome<Response> {
     match endpoint {
         JaegerEndpoint::Services => v1::services(reader, parameters).await,
         JaegerEndpoint::OperationNames => {
@@ -178,11 +179,8 @@ async fn execute(
 }
 
 /// Looks up a trace. It only counts as not found if everything could be read.
-async fn find_trace(
-    reader: &TraceReader<'_>,
-    id: TraceId,
-) -> Result<PartialResult<FetchedTrace>, ApiError> {
-    let PartialResult { mut value, missing } = reader.fetch_traces(&[id], None).await?;
+async fn find_trace(reader: &TraceReader<'_>, id: TraceId) -> QueryOutcome<FetchedTrace> {
+    let PartialResult { mut value, missing } = reader.fetch_traces(&[id]).await?;
     let is_too_large = missing.reasons().any(|reason| reason == TRACE_TOO_LARGE);
     match (value.pop(), missing.causes()) {
         (Some(value), _) => Ok(PartialResult { value, missing }),

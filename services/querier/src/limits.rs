@@ -198,6 +198,10 @@ mod tests {
         }
     }
 
+    fn default_limits(metrics: &MetricsRegistry) -> TenantQueryLimits {
+        TenantQueryLimits::new(&QuerierConfig::default(), Arc::new(FixedLimitsRouter), metrics)
+    }
+
     #[test]
     fn the_strictest_limit_of_all_tenants_counts() {
         let metrics = MetricsRegistry::new();
@@ -219,11 +223,7 @@ mod tests {
 
     #[test]
     fn a_limited_search_needs_a_range() {
-        let limits = TenantQueryLimits::new(
-            &QuerierConfig::default(),
-            Arc::new(FixedLimitsRouter),
-            &MetricsRegistry::new(),
-        );
+        let limits = default_limits(&MetricsRegistry::new());
         let check = |name: &str, range| {
             let request = SearchRequest { range, ..SearchRequest::default() };
             limits.check_search(&[TenantId::parse(name).unwrap()], request)
@@ -237,11 +237,7 @@ mod tests {
     #[test]
     fn refused_queries_are_counted_for_each_tenant() {
         let metrics = MetricsRegistry::new();
-        let limits = TenantQueryLimits::new(
-            &QuerierConfig::default(),
-            Arc::new(FixedLimitsRouter),
-            &metrics,
-        );
+        let limits = default_limits(&metrics);
         let tenants = ["a", "b"].map(|name| TenantId::parse(name).unwrap());
         assert_eq!(limits.check_series(&tenants, 5), Ok(()));
         assert_eq!(limits.check_series(&tenants[1..], 6), Ok(()));

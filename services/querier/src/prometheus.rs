@@ -51,54 +51,47 @@ enum PrometheusEndpoint {
     BuildInfo,
 }
 
-impl PrometheusEndpoint {
-    const fn route(&self) -> &'static str {
-        match self {
-            PrometheusEndpoint::Query => "prometheus_query",
-            PrometheusEndpoint::QueryRange => "prometheus_query_range",
-            PrometheusEndpoint::Exemplars => "prometheus_query_exemplars",
-            PrometheusEndpoint::Series => "prometheus_series",
-            PrometheusEndpoint::Labels => "prometheus_labels",
-            PrometheusEndpoint::Values(_) => "prometheus_label_values",
-            PrometheusEndpoint::Metadata => "prometheus_metadata",
-            PrometheusEndpoint::Rules => "prometheus_rules",
-            PrometheusEndpoint::Alerts => "prometheus_alerts",
-            PrometheusEndpoint::FormatQuery => "prometheus_format_query",
-            PrometheusEndpoint::BuildInfo => "prometheus_buildinfo",
-        }
-    }
-}
+/// Each endpoint with its path, and its label in the metrics.
+const ENDPOINTS: [(PrometheusEndpoint, &str, &str); 10] = [
+    (PrometheusEndpoint::Query, "/prometheus/api/v1/query", "prometheus_query"),
+    (PrometheusEndpoint::QueryRange, "/prometheus/api/v1/query_range", "prometheus_query_range"),
+    (
+        PrometheusEndpoint::Exemplars,
+        "/prometheus/api/v1/query_exemplars",
+        "prometheus_query_exemplars",
+    ),
+    (PrometheusEndpoint::Series, "/prometheus/api/v1/series", "prometheus_series"),
+    (PrometheusEndpoint::Labels, "/prometheus/api/v1/labels", "prometheus_labels"),
+    (PrometheusEndpoint::Metadata, "/prometheus/api/v1/metadata", "prometheus_metadata"),
+    (PrometheusEndpoint::Rules, "/prometheus/api/v1/rules", "prometheus_rules"),
+    (PrometheusEndpoint::Alerts, "/prometheus/api/v1/alerts", "prometheus_alerts"),
+    (PrometheusEndpoint::FormatQuery, "/prometheus/api/v1/format_query", "prometheus_format_query"),
+    (PrometheusEndpoint::BuildInfo, "/prometheus/api/v1/status/buildinfo", "prometheus_buildinfo"),
+];
 
 /// The routes below the prefix of Tempo's API.
 pub(crate) fn routes() -> Vec<ApiRoute> {
-    let calls = [
-        ("/prometheus/api/v1/query", PrometheusEndpoint::Query),
-        ("/prometheus/api/v1/query_range", PrometheusEndpoint::QueryRange),
-        ("/prometheus/api/v1/query_exemplars", PrometheusEndpoint::Exemplars),
-        ("/prometheus/api/v1/series", PrometheusEndpoint::Series),
-        ("/prometheus/api/v1/labels", PrometheusEndpoint::Labels),
-        ("/prometheus/api/v1/metadata", PrometheusEndpoint::Metadata),
-        ("/prometheus/api/v1/rules", PrometheusEndpoint::Rules),
-        ("/prometheus/api/v1/alerts", PrometheusEndpoint::Alerts),
-        ("/prometheus/api/v1/format_query", PrometheusEndpoint::FormatQuery),
-        ("/prometheus/api/v1/status/buildinfo", PrometheusEndpoint::BuildInfo),
-    ];
     let values = |State(api): State<Arc<QuerierState>>,
                   Path(name): Path<String>,
                   request: Request| async move {
-        respond(&api, PrometheusEndpoint::Values(name), request).await
+        respond(&api, PrometheusEndpoint::Values(name), "prometheus_label_values", request).await
     };
     let mut routes = vec![Route::new("/prometheus/api/v1/label/{name}/values", READ, any(values))];
-    for (path, call) in calls {
-        let handler = |State(api): State<Arc<QuerierState>>, request: Request| async move {
-            respond(&api, call, request).await
+    for (call, path, route) in ENDPOINTS {
+        let handler = move |State(api): State<Arc<QuerierState>>, request: Request| async move {
+            respond(&api, call, route, request).await
         };
         routes.push(Route::new(path, READ, any(handler)));
     }
     routes
 }
 
-async fn respond(api: &Arc<QuerierState>, call: PrometheusEndpoint, request: Request) -> Response {
+async fn respond(
+    api: &Arc<QuerierState>,
+    call: PrometheusEndpoint,
+    route: &'static str,
+    request: Request,
+) -> Response {
     let headers = request.headers().clone();
     let query = Box::pin(async {
         let mut request = PrometheusRequest::read(request, &api.config).await?;
@@ -107,7 +100,7 @@ async fn respond(api: &Arc<QuerierState>, call: PrometheusEndpoint, request: Req
         api.count_missing(&response.missing);
         response.response(api).await
     });
-    let result = try_run_limited(api, call.route(), &headers, query).await;
+    let result = try_run_limited(api, route, &headers, query).await;
     result.unwrap_or_else(error_response)
 }
 
@@ -216,12 +209,8 @@ async fn compile_selectors(
     let (mut selectors, mut reservation) = (Vec::new(), memory_budget::new_reservation());
     for text in request.selectors()? {
         let text = text.to_owned();
-        selectors.push(
-            api.coordinator
-                .compute(move || SeriesSelector::parse(&text))
-                .await?
-                .map_err(promql_error)?,
-        );
+        let parsed = api.coordinator.compute(move || SeriesSelector::parse(&text)).await?;
+        selectors.push(parsed.map_err(promql_error)?);
         reserve(&mut reservation, selectors.iter().map(SeriesSelector::bytes).sum()).await?;
     }
     Ok((selectors, reservation))

@@ -77,12 +77,12 @@ impl QuerierConfig {
             &deps.clock,
         );
         let caches = coordinator.caches();
-        let results = ResultsCache::new(caches, CacheKind::Responses);
-        let diagnoses = ResultsCache::new(caches, CacheKind::Diagnoses);
-        let graphs = ResultsCache::new(caches, CacheKind::Graphs);
-        let samplers = ResultsCache::new(caches, CacheKind::Samplers);
-        let usage_samples = UsageSampleCache::new(caches);
         let api = Arc::new(QuerierState {
+            results: ResultsCache::new(caches, CacheKind::Responses),
+            diagnoses: ResultsCache::new(caches, CacheKind::Diagnoses),
+            graphs: ResultsCache::new(caches, CacheKind::Graphs),
+            samplers: ResultsCache::new(caches, CacheKind::Samplers),
+            usage_samples: UsageSampleCache::new(caches),
             config: self,
             deps,
             coordinator,
@@ -90,11 +90,6 @@ impl QuerierConfig {
             version,
             limiter,
             limits,
-            results,
-            diagnoses,
-            graphs,
-            samplers,
-            usage_samples,
             ruler,
         });
         let background = BackgroundTasks { http_client, reporter, disk };

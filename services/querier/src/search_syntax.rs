@@ -8,7 +8,7 @@ use clew_api::search::{
     PastedTrace, SearchClause, SearchCondition, TranslateQuery, TranslateResponse,
 };
 use clew_coordinator::PartialResult;
-use clew_coordinator::request::{TagNamesQuery, TagScope};
+use clew_coordinator::request::TagNamesQuery;
 use clew_model::{TenantId, TimeRange};
 use clew_search_syntax::{
     AttributeNames, Clause, FieldComparison, TraceMention, Translation, group_fields,
@@ -66,7 +66,7 @@ impl QueryHandler for TranslateQuery {
         let (trace, span_id) = (trace.map(encode_trace), span.map(|span| span.to_string()));
         let value =
             TranslateResponse { query, clauses, stages, field, note, suggestions, trace, span_id };
-        Ok(PartialResult { value, missing: Default::default() })
+        Ok(PartialResult::complete(value))
     }
 }
 
@@ -83,13 +83,7 @@ async fn read_attribute_names(
 ) -> Option<AttributeNames> {
     let TimeRange { start, end } = range.resolve(api.deps.clock.now_unix(), DEFAULT_LOOKBACK);
     let range = Some(TimeRange { start, end });
-    let request = TagNamesQuery {
-        scope: TagScope::All,
-        query: String::new(),
-        range,
-        limit: 0,
-        may_sample: false,
-    };
+    let request = TagNamesQuery { range, ..TagNamesQuery::default() };
     let PartialResult { value, missing } =
         api.coordinator.tag_names(tenants, &request).await.ok()?;
     let is_complete = missing.is_empty() && !value.scopes.is_empty();

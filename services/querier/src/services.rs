@@ -14,8 +14,8 @@ use clew_api::services::{
     ServiceHealthResponse, ServiceHistoryQuery,
 };
 use clew_api::{PartialNotice, parse_variant};
+use clew_coordinator::PartialResult;
 use clew_coordinator::request::metrics::check_range;
-use clew_coordinator::{PartialResult, ReadFreshness};
 use clew_model::{TenantId, TimeRange};
 use clew_rollup::{Minute, truncate_text};
 use clew_runtime::{ServiceError, memory_budget};
@@ -24,7 +24,7 @@ use crate::comparison::overlapped_minutes;
 use crate::http::error::ApiError;
 use crate::http::query::{QueryHandler, QueryOutcome};
 use crate::http::query_string::QueryParams;
-use crate::http::results_cache::{CacheableResult, ResultKey};
+use crate::http::results_cache::CacheableResult;
 use crate::owners::add_owners;
 use crate::scope::{resolve_scope, resolve_service};
 use crate::state::QuerierState;
@@ -134,8 +134,7 @@ async fn shared_graph(
     request: ServiceGraphRequest,
 ) -> QueryOutcome<Arc<ServiceGraph>> {
     let (clock, limits) = (&api.deps.clock, api.limits.for_tenants(tenants));
-    let freshness = ReadFreshness::current().unwrap_or_else(|| ReadFreshness::new(clock, None));
-    let key = ResultKey::of_request(ServiceGraphQuery::ROUTE, tenants, &request);
+
     let read = Box::pin(async {
         let reader = TenantReader::new(&api.coordinator, tenants);
         let mut graph = service_graph(reader, request.clone(), &limits, clock).await?;
@@ -143,14 +142,14 @@ async fn shared_graph(
             let sampler = find_sampler(api, tenants, &request.minutes).await?;
             if sampler.value.is_some() {
                 let reader = reader.with_sampler(sampler.value.as_ref());
-                graph = service_graph(reader, request, &limits, clock).await?;
+                graph = service_graph(reader, request.clone(), &limits, clock).await?;
             }
             graph.missing.merge(sampler.missing);
         }
         let PartialResult { value, missing } = graph;
         Ok(PartialResult { value: Arc::new(value), missing })
     });
-    Ok(api.graphs.get_or_run(key, clock, &freshness, read).await?.body)
+    api.graphs.share(clock, tenants, &request, read).await
 }
 
 impl CacheableResult for Arc<ServiceGraph> {

@@ -4,13 +4,11 @@ use std::ops::Range;
 
 use clew_analysis::TenantReader;
 use clew_analysis::services::DetectedSampler;
-use clew_coordinator::ReadFreshness;
 use clew_model::TenantId;
 use clew_rollup::Minute;
 
-use crate::http::error::ApiError;
 use crate::http::query::QueryOutcome;
-use crate::http::results_cache::{CacheableResult, ResultKey};
+use crate::http::results_cache::CacheableResult;
 use crate::state::QuerierState;
 
 /// The tail sampler that has recorded no weights in some minutes. If the search fails, the result is
@@ -20,14 +18,12 @@ pub(crate) async fn find_sampler(
     tenants: &[TenantId],
     minutes: &Range<Minute>,
 ) -> QueryOutcome<Option<DetectedSampler>> {
-    let (clock, minutes) = (&api.deps.clock, DetectedSampler::searched_minutes(minutes));
-    let freshness = ReadFreshness::current().unwrap_or_else(|| ReadFreshness::new(clock, None));
-    let key = ResultKey::of_request("tail_sampler", tenants, &minutes);
-    let search = Box::pin(async move {
+    let minutes = DetectedSampler::searched_minutes(minutes);
+    let search = Box::pin(async {
         let reader = TenantReader::new(&api.coordinator, tenants);
-        Ok::<_, ApiError>(DetectedSampler::find_or_mark(reader, minutes).await)
+        Ok(DetectedSampler::find_or_mark(reader, minutes.clone()).await)
     });
-    Ok(Box::pin(api.samplers.get_or_run(key, clock, &freshness, search)).await?.body)
+    Box::pin(api.samplers.share(&api.deps.clock, tenants, &minutes, search)).await
 }
 
 impl CacheableResult for Option<DetectedSampler> {

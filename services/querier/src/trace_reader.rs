@@ -21,9 +21,11 @@ use http::HeaderMap;
 
 use crate::http::error::ApiError;
 use crate::http::partial::{PartialMark, PartialResponsePolicy, SEARCH_TIMEOUT, TRACE_TOO_LARGE};
+use crate::http::query::QueryOutcome;
 use crate::http::query_string::saturating_nanos;
 use crate::http::tenant::request_tenants;
 use crate::state::QuerierState;
+use crate::tempo::handlers::size_problem;
 use crate::tempo::params::check_search;
 use crate::tempo::responses::{SearchPolicy, run_search};
 
@@ -112,7 +114,7 @@ impl<'a> TraceReader<'a> {
         &self,
         field: &FieldRef,
         filter: &FieldExpr,
-    ) -> Result<PartialResult<Vec<String>>, ApiError> {
+    ) -> QueryOutcome<Vec<String>> {
         let query = format!("{{ {filter} }}");
         check_length(&query, &self.limits)?;
         let tag = field.to_string();
@@ -129,7 +131,7 @@ impl<'a> TraceReader<'a> {
     pub(crate) async fn search_traces(
         &self,
         search: &TraceSearch,
-    ) -> Result<PartialResult<Vec<FetchedTrace>>, ApiError> {
+    ) -> QueryOutcome<Vec<FetchedTrace>> {
         let PartialResult { value: locations, mut missing } = self.locate_traces(search).await?;
         let fetched = self.collect_traces(locations).await?;
         missing.merge(fetched.missing);
@@ -137,21 +139,17 @@ impl<'a> TraceReader<'a> {
         Ok(PartialResult { value: fetched.value, missing })
     }
 
-    /// These traces in the given order, without those that are unknown. `range` limits the blocks
-    /// to look in.
-    pub(crate) async fn fetch_traces(
-        &self,
-        ids: &[TraceId],
-        range: Option<TimeRange>,
-    ) -> Result<PartialResult<Vec<FetchedTrace>>, ApiError> {
-        self.collect_traces(ids.iter().map(|id| TraceLocation { id: *id, range }).collect()).await
+    /// These traces in the given order, without those that are unknown.
+    pub(crate) async fn fetch_traces(&self, ids: &[TraceId]) -> QueryOutcome<Vec<FetchedTrace>> {
+        self.collect_traces(ids.iter().map(|id| TraceLocation { id: *id, range: None }).collect())
+            .await
     }
 
     /// The matching traces without their spans, newest first.
     pub(crate) async fn locate_traces(
         &self,
         search: &TraceSearch,
-    ) -> Result<PartialResult<Vec<TraceLocation>>, ApiError> {
+    ) -> QueryOutcome<Vec<TraceLocation>> {
         check_length(&search.query, &self.limits)?;
         let request = SearchRequest {
             query: search.query.as_str().into(),
@@ -163,7 +161,7 @@ impl<'a> TraceReader<'a> {
         };
         check_search(&request, &self.limits)?;
         if search.limit == 0 {
-            return Ok(PartialResult { value: Vec::new(), missing: MissingSources::default() });
+            return Ok(PartialResult::complete(Vec::new()));
         }
         let (policy, no_progress) = (self.search_policy.clone(), SearchProgress::default());
         let PartialResult { value, missing } =
@@ -182,8 +180,7 @@ impl<'a> TraceReader<'a> {
     pub(crate) fn stream_traces(
         &self,
         locations: Vec<TraceLocation>,
-    ) -> impl Stream<Item = Result<PartialResult<Option<FetchedTrace>>, ApiError>> + Send + Unpin
-    {
+    ) -> impl Stream<Item = QueryOutcome<Option<FetchedTrace>>> + Send + Unpin {
         let lookups = futures::stream::iter(locations).map(|at| self.fetch_trace(at));
         lookups.buffered(CONCURRENT_LOOKUPS).boxed()
     }
@@ -214,8 +211,8 @@ impl<'a> TraceReader<'a> {
     async fn collect_traces(
         &self,
         locations: Vec<TraceLocation>,
-    ) -> Result<PartialResult<Vec<FetchedTrace>>, ApiError> {
-        let mut all = PartialResult { value: Vec::new(), missing: MissingSources::default() };
+    ) -> QueryOutcome<Vec<FetchedTrace>> {
+        let mut all = PartialResult::complete(Vec::new());
         let mut lookups = self.stream_traces(locations);
         while let Some(PartialResult { value, missing }) = lookups.try_next().await? {
             all.value.extend(value);
@@ -227,15 +224,13 @@ impl<'a> TraceReader<'a> {
     async fn fetch_trace(
         &self,
         TraceLocation { id, range }: TraceLocation,
-    ) -> Result<PartialResult<Option<FetchedTrace>>, ApiError> {
+    ) -> QueryOutcome<Option<FetchedTrace>> {
         let PartialResult { value, mut missing } =
             self.api.coordinator.trace(&self.tenants, id, range, None).await?;
-        let TraceLookupResult { trace, too_large, logs_notice, weight, reservations, .. } = value;
-        if too_large {
-            let max = self.limits.trace_bytes_max.0;
-            let why = format!("trace exceeds max size (max bytes: {max})");
+        if let Some(why) = size_problem(self.api, &value) {
             missing.add(TRACE_TOO_LARGE, format!("trace {id}"), why);
         }
+        let TraceLookupResult { trace, too_large, logs_notice, weight, reservations, .. } = value;
         let value = trace.filter(|trace| !trace.spans.is_empty()).map(|trace| FetchedTrace {
             trace,
             too_large,

@@ -10,7 +10,7 @@ use axum::Router;
 use axum::extract::{Path, State};
 use axum::response::Response;
 use axum::routing::{MethodRouter, get};
-use clew_coordinator::request::{TagNamesQuery, TagScope};
+use clew_coordinator::request::TagNamesQuery;
 use clew_coordinator::{MissingSources, PartialResult};
 use clew_engine::traces_bytes;
 use clew_model::TraceId;
@@ -69,7 +69,7 @@ pub(crate) fn router(api: &Arc<QuerierState>) -> Router {
 fn handle(route: ZipkinRoute, label: &'static str) -> MethodRouter<Arc<QuerierState>> {
     get(move |State(api): State<Arc<QuerierState>>, headers: HeaderMap, uri: Uri| async move {
         let query = Box::pin(async {
-            let params = QueryParams::parse(uri.query().unwrap_or_default())?;
+            let params = QueryParams::from_url(&uri)?;
             respond(route, &TraceReader::new(&api, &headers, PartialMark::Hidden)?, &params).await
         });
         run_limited(&api, label, &headers, query).await
@@ -106,7 +106,7 @@ async fn respond(
         }
         ZipkinRoute::Traces => search_traces(reader, params).await,
         ZipkinRoute::TraceMany => {
-            let found = reader.fetch_traces(&parse_ids(required("traceIds")?)?, None).await?;
+            let found = reader.fetch_traces(&parse_ids(required("traceIds")?)?).await?;
             traces_response(reader, found).await
         }
         ZipkinRoute::Dependencies => {
@@ -114,13 +114,7 @@ async fn respond(
             Ok(reader.finish(serialize_json(&found.value)?, &found.missing))
         }
         ZipkinRoute::AutocompleteKeys => {
-            let request = TagNamesQuery {
-                scope: TagScope::All,
-                query: String::new(),
-                range: None,
-                limit: 0,
-                may_sample: false,
-            };
+            let request = TagNamesQuery::default();
             let found = reader.api.coordinator.tag_names(&reader.tenants, &request).await?;
             let scopes = found.value.scopes.into_iter();
             let scopes = scopes.filter(|scope| matches!(&*scope.name, "span" | "resource"));
@@ -142,7 +136,7 @@ async fn get_trace(
 ) -> Response {
     let query = async {
         let reader = TraceReader::new(&api, &headers, PartialMark::Hidden)?;
-        let PartialResult { value, missing } = reader.fetch_traces(&[parse_id(&id)?], None).await?;
+        let PartialResult { value, missing } = reader.fetch_traces(&[parse_id(&id)?]).await?;
         let Some(weight) = value.first().map(|found| found.weight) else {
             return Err(match missing.causes() {
                 Some(why) => ApiError::unavailable(format!("{why}, so {id} may exist")),

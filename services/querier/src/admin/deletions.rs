@@ -20,7 +20,8 @@ use clew_model::TenantId;
 use clew_proto::metastore::v1::DeletionRecord;
 use clew_runtime::ServiceError;
 use clew_traceql::ParsedQuery;
-use http::{HeaderMap, Method, StatusCode, Uri};
+use http::request::Parts;
+use http::{Method, StatusCode};
 
 use super::deletion_warnings::find_warnings;
 use crate::http::admission::run_limited;
@@ -40,21 +41,19 @@ const IDS_MAX: usize = 1_000;
 /// `POST /api/deletions` deletes traces or series, and `GET` lists past deletions.
 pub(crate) async fn handle_deletions(
     State(api): State<Arc<QuerierState>>,
-    method: Method,
-    uri: Uri,
-    headers: HeaderMap,
+    head: Parts,
     body: Bytes,
 ) -> Response {
-    run_limited(&api, "deletions", &headers, async {
-        let tenant = single_tenant(&headers, &api.config, SEVERAL_TENANTS)?;
-        if method == Method::GET {
+    run_limited(&api, "deletions", &head.headers, async {
+        let tenant = single_tenant(&head.headers, &api.config, SEVERAL_TENANTS)?;
+        if head.method == Method::GET {
             let records = api.coordinator.deletions(&tenant).await?;
             let deletions = records.into_iter().map(deletion_status).collect();
             return serialize_json(&DeletionList { deletions });
         }
-        check_allowed(&api, &method, Method::POST)?;
+        check_allowed(&api, &head.method, Method::POST)?;
         // Proxies log URLs, so values that are to be erased are better sent in a form.
-        match parse_form(&QueryParams::from_url_and_form(&uri, &headers, &body)?)? {
+        match parse_form(&QueryParams::from_url_and_form(&head, &body)?)? {
             DeletionForm::Series { series: names, with_traces, dry_run } => {
                 delete_series(&api, &tenant, &SeriesDeletionRequest { names, with_traces, dry_run })
                     .await
@@ -115,11 +114,7 @@ async fn delete_names(
 }
 
 fn parse_form(parameters: &QueryParams) -> Result<DeletionForm, ApiError> {
-    let values = |wanted: &str| {
-        let given = parameters.iter().filter(|(name, _)| *name == wanted);
-        Vec::from_iter(given.map(|(_, value)| value.to_owned()))
-    };
-    let (series, dry_run) = (values("series"), read_flag(parameters, "dryRun")?);
+    let (series, dry_run) = (parameters.all("series"), read_flag(parameters, "dryRun")?);
     if !series.is_empty() {
         check_parameter_names(parameters, "series", &["withTraces", "dryRun"])?;
         let with_traces = read_flag(parameters, "withTraces")?;
@@ -132,7 +127,7 @@ fn parse_form(parameters: &QueryParams) -> Result<DeletionForm, ApiError> {
     )?;
     check_scope(parameters)?;
     Ok(DeletionForm::Traces {
-        trace_ids: values("traceID"),
+        trace_ids: parameters.all("traceID"),
         q: parameters.get("q").map(str::to_owned),
         scope: parameters.scope(),
         range: params::parse_ends(parameters)?,
@@ -205,17 +200,12 @@ fn read_flag(parameters: &QueryParams, flag: &str) -> Result<bool, ApiError> {
 }
 
 /// `DELETE /api/tenant` deletes all data of the request's tenant.
-pub(crate) async fn remove_tenant(
-    State(api): State<Arc<QuerierState>>,
-    method: Method,
-    uri: Uri,
-    headers: HeaderMap,
-) -> Response {
-    run_limited(&api, "remove_tenant", &headers, async {
-        let tenant = single_tenant(&headers, &api.config, SEVERAL_TENANTS)?;
-        check_allowed(&api, &method, Method::DELETE)?;
+pub(crate) async fn remove_tenant(State(api): State<Arc<QuerierState>>, head: Parts) -> Response {
+    run_limited(&api, "remove_tenant", &head.headers, async {
+        let tenant = single_tenant(&head.headers, &api.config, SEVERAL_TENANTS)?;
+        check_allowed(&api, &head.method, Method::DELETE)?;
         // Without multitenancy, the header is ignored, and a mistake would delete everything.
-        let parameters = QueryParams::parse(uri.query().unwrap_or(""))?;
+        let parameters = QueryParams::from_url(&head.uri)?;
         if parameters.get("name") != Some(tenant.as_str()) {
             let message = format!("confirm the deletion with the tenant's name: name={tenant}");
             return Err(ApiError::bad_request(message));

@@ -14,7 +14,8 @@ use clew_net::http_server::ConnectionId;
 use clew_proto::metastore::v1::SamplingResponse;
 use clew_runtime::units::{ByteSize, HumanDuration};
 use clew_sampling::SamplingRuleSet;
-use http::{HeaderMap, Method, StatusCode};
+use http::request::Parts;
+use http::{Method, StatusCode};
 use serde_json::Value;
 
 use crate::http::admission::run_limited;
@@ -53,14 +54,13 @@ fn build_response(rules: Vec<String>, budget: Option<ByteSize>) -> SamplingRules
 pub(crate) async fn handle_sampling(
     State(api): State<Arc<QuerierState>>,
     connection: Option<Extension<ConnectionId>>,
-    method: Method,
-    headers: HeaderMap,
+    head: Parts,
     body: Body,
 ) -> Response {
     let peer = connection.map(|Extension(id)| id.0.to_string()).unwrap_or_default();
-    run_limited(&api, "sampling", &headers, async {
-        let tenant = single_tenant(&headers, &api.config, SEVERAL_TENANTS)?;
-        if method == Method::PUT {
+    run_limited(&api, "sampling", &head.headers, async {
+        let tenant = single_tenant(&head.headers, &api.config, SEVERAL_TENANTS)?;
+        if head.method == Method::PUT {
             let (rules, budget) = parse_body(parse_document(&body, "the rules are")?)?;
             let sampling = validate_rules(&rules, budget, api.config.trace_horizon)?;
             let document = build_response(rules, budget);
@@ -69,14 +69,14 @@ pub(crate) async fn handle_sampling(
             }
             let stored = api.coordinator.sampling(&tenant).await?;
             let stored = stored.as_ref().map_or(SettingVersion::UNSET, version_of);
-            let replaces = check_precondition(&headers, stored, THE_RULES)?;
+            let replaces = check_precondition(&head.headers, stored, THE_RULES)?;
             let version = SettingVersion::of_sampling(&sampling.rules, sampling.bytes_per_day);
             let set = api.coordinator.set_sampling(&tenant, Some(sampling), replaces).await;
             set.map_err(change_error)?;
             tracing::info!(%tenant, peer, rules = document.rules.len(), "sampling rules were set by API");
             return Ok(with_etag(serialize_json(&document)?, version));
         }
-        if method != Method::GET && method != Method::DELETE {
+        if head.method != Method::GET && head.method != Method::DELETE {
             return Err(ApiError::new(StatusCode::METHOD_NOT_ALLOWED, "use GET, PUT or DELETE"));
         }
         let known = api.coordinator.sampling(&tenant).await?.ok_or_else(|| {
@@ -86,12 +86,12 @@ pub(crate) async fn handle_sampling(
         let version = version_of(&known);
         let response =
             serialize_json(&build_response(known.rules, known.bytes_per_day.map(ByteSize)))?;
-        if method == Method::GET {
+        if head.method == Method::GET {
             return Ok(with_etag(response, version));
         }
         // Only the compactors know what their settings would remove.
         check_deletions_enabled(&api, "the rules in compactor.sampling would apply again")?;
-        let replaces = check_precondition(&headers, version, THE_RULES)?;
+        let replaces = check_precondition(&head.headers, version, THE_RULES)?;
         api.coordinator.set_sampling(&tenant, None, replaces).await.map_err(change_error)?;
         tracing::info!(%tenant, peer, "sampling rules were removed by API");
         Ok(response)

@@ -12,7 +12,8 @@ use clew_api::sampling::{CurrentSamplingRules, SamplingRulesSource, TARGET_PERCE
 use clew_model::TenantId;
 use clew_runtime::units::ByteSize;
 use clew_sampling::SamplingRuleSet;
-use http::{HeaderMap, Method, StatusCode, Uri};
+use http::request::Parts;
+use http::{Method, StatusCode};
 
 use super::sampling::{SEVERAL_TENANTS, check_rules, parse_body, version_of};
 use crate::http::admission::run_limited;
@@ -29,15 +30,14 @@ use crate::state::QuerierState;
 /// long URLs.
 pub(crate) async fn handle_forecast(
     State(api): State<Arc<QuerierState>>,
-    method: Method,
-    uri: Uri,
-    headers: HeaderMap,
+    head: Parts,
     body: Bytes,
 ) -> Response {
-    run_limited(&api, "sampling_forecast", &headers, async {
-        let tenant = single_tenant(&headers, &api.config, SEVERAL_TENANTS)?;
-        let parameters = QueryParams::parse(uri.query().unwrap_or(""))?;
-        let subject = match (method, parameters.integer("target_percent", TARGET_PERCENTS)?) {
+    run_limited(&api, "sampling_forecast", &head.headers, async {
+        let tenant = single_tenant(&head.headers, &api.config, SEVERAL_TENANTS)?;
+        let parameters = QueryParams::from_url(&head.uri)?;
+        let target = parameters.integer("target_percent", TARGET_PERCENTS)?;
+        let subject = match (head.method.clone(), target) {
             (Method::GET, None) => ForecastSubject::Current,
             (Method::GET, Some(percent)) => ForecastSubject::Target {
                 share: f64::from(percent) / 100.0,

@@ -21,7 +21,8 @@ use clew_model::TenantId;
 use clew_rollup::{Minute, ServiceIdentity, ServiceScope};
 use clew_ruler::SloStatus;
 use clew_slo::{RecordedHistory, Slo, WINDOWS};
-use http::{HeaderMap, Method, StatusCode};
+use http::request::Parts;
+use http::{Method, StatusCode};
 
 use crate::http::admission::run_limited;
 use crate::http::body::parse_document;
@@ -76,17 +77,17 @@ impl QueryHandler for SlosQuery {
 pub(crate) async fn handle_slo(
     State(api): State<Arc<QuerierState>>,
     Path(name): Path<String>,
-    method: Method,
-    headers: HeaderMap,
+    head: Parts,
     body: Bytes,
 ) -> Response {
-    run_limited(&api, "slo", &headers, async {
-        let tenant = single_tenant(&headers, &api.config, "an SLO must belong to a single tenant")?;
-        if ![Method::GET, Method::PUT, Method::DELETE].contains(&method) {
+    run_limited(&api, "slo", &head.headers, async {
+        let tenant =
+            single_tenant(&head.headers, &api.config, "an SLO must belong to a single tenant")?;
+        if ![Method::GET, Method::PUT, Method::DELETE].contains(&head.method) {
             return Err(ApiError::new(StatusCode::METHOD_NOT_ALLOWED, "use GET, PUT or DELETE"));
         }
         let what = format!("the SLO {name:?}");
-        if method == Method::PUT {
+        if head.method == Method::PUT {
             let (slo, mut document) =
                 clew_slo::read_one(&name, &parse_document(&body, "the SLO is")?)
                     .map_err(|error| ApiError::bad_request(error.to_string()))?;
@@ -100,7 +101,7 @@ pub(crate) async fn handle_slo(
             }
             let stored = api.ruler.stored_slo(&tenant, &name).await?;
             let stored = stored.map_or(SettingVersion::UNSET, |(_, version)| version);
-            let replaces = check_precondition(&headers, stored, &what)?;
+            let replaces = check_precondition(&head.headers, stored, &what)?;
             let version = api.ruler.set_slo(&tenant, &name, Some(&document), replaces).await;
             let version = version.map_err(change_error)?;
             tracing::info!(%tenant, name, "SLO set by API");
@@ -113,10 +114,10 @@ pub(crate) async fn handle_slo(
             let message = format!("there is no SLO {name:?} that was set by API");
             ApiError::new(StatusCode::NOT_FOUND, message)
         })?;
-        if method == Method::GET {
+        if head.method == Method::GET {
             return Ok(with_etag(serialize_json(&document)?, version));
         }
-        let replaces = check_precondition(&headers, version, &what)?;
+        let replaces = check_precondition(&head.headers, version, &what)?;
         api.ruler.set_slo(&tenant, &name, None, replaces).await.map_err(change_error)?;
         tracing::info!(%tenant, name, "SLO removed by API");
         serialize_json(&document)

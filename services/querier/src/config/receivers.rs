@@ -9,10 +9,9 @@ use clew_ruler::ReceiverConfig;
 use clew_ruler::http_client::{TENANT_HEADER, parse_headers, sensitive_value};
 use http::Uri;
 
-use super::{QuerierBuildError, QuerierConfig};
+use super::{QuerierBuildError, QuerierConfig, URL, require};
 
 const HEADERS: &str = "HTTP headers such as {X-Scope-OrgID: team-a}";
-const URL: &str = "an http:// or https:// URL";
 const LABELS: &str = "label names of letters, digits and _, other than le and those that begin \
                       with a digit or __";
 
@@ -70,9 +69,7 @@ impl QuerierConfig {
             ("incidents.slack_url", incidents.slack_url.reveal()),
         ] {
             // A secret that was made from a file ends with a line break.
-            if !url.is_empty() && !is_http_url(url.trim()) {
-                return Err(invalid(key, "<secret>".to_owned(), URL));
-            }
+            require(url.is_empty() || is_http_url(url.trim()), key, "<secret>", URL)?;
         }
         let headers = parse_headers(&remote.headers)
             .map_err(|header| invalid("remote_write.headers", header, HEADERS))?;
@@ -105,9 +102,7 @@ impl QuerierConfig {
             ("incidents.receivers", receivers.len(), RECEIVERS_MAX, "at most 100"),
             ("incidents.mutes", mutes.len(), MUTES_MAX, "at most 200"),
         ] {
-            if count > max {
-                return Err(invalid(key, format!("{count} entries"), allowed));
-            }
+            require(count <= max, key, format!("{count} entries"), allowed)?;
         }
         let mut names = BTreeSet::new();
         for receiver in self.incidents.all_receivers() {

@@ -8,7 +8,8 @@ use bytes::Bytes;
 use clew_api::ApiQuery;
 use clew_coordinator::{PartialResult, ReadFreshness};
 use clew_model::TenantId;
-use http::{HeaderMap, Uri, header};
+use http::header;
+use http::request::Parts;
 
 use super::admission::run_limited;
 use super::error::ApiError;
@@ -40,16 +41,15 @@ pub(crate) trait QueryHandler: ApiQuery + Sized {
 /// The HTTP handler of a query.
 pub(crate) async fn handle<Q: QueryHandler>(
     State(api): State<Arc<QuerierState>>,
-    uri: Uri,
-    headers: HeaderMap,
+    head: Parts,
 ) -> Response {
     let clock = &api.deps.clock;
     let freshness = ReadFreshness::current().unwrap_or_else(|| ReadFreshness::new(clock, None));
-    run_limited(&api, Q::ROUTE, &headers, async {
-        let tenants = request_tenants(&headers, &api.config)?;
-        let parameters = QueryParams::parse(uri.query().unwrap_or(""))?;
+    run_limited(&api, Q::ROUTE, &head.headers, async {
+        let tenants = request_tenants(&head.headers, &api.config)?;
+        let parameters = QueryParams::from_url(&head.uri)?;
         let query = Q::parse(&parameters)?;
-        accept_max_age(&parameters, &headers)?;
+        accept_max_age(&parameters, &head.headers)?;
         let key = ResultKey::new(Q::ROUTE, &tenants, &parameters, clock.now_unix());
         let run = Box::pin(async {
             let PartialResult { value, missing } = Box::pin(query.run(&api, &tenants)).await?;

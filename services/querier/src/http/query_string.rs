@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use clew_api::ScopeQuery;
 use clew_api::params::{self, LimitBounds, ParamError, TimeExpr, TimeRangeParams};
-use http::{HeaderMap, Uri, header};
+use http::request::Parts;
+use http::{Uri, header};
 use percent_encoding::percent_decode_str;
 
 use super::error::ApiError;
@@ -35,12 +36,13 @@ impl QueryParams {
         Ok(QueryParams(pairs))
     }
 
+    pub(crate) fn from_url(uri: &Uri) -> Result<QueryParams, ApiError> {
+        QueryParams::parse(uri.query().unwrap_or(""))
+    }
+
     /// The parameters of the URL, and those of the body if it is a form.
-    pub(crate) fn from_url_and_form(
-        uri: &Uri,
-        headers: &HeaderMap,
-        body: &[u8],
-    ) -> Result<QueryParams, ApiError> {
+    pub(crate) fn from_url_and_form(head: &Parts, body: &[u8]) -> Result<QueryParams, ApiError> {
+        let Parts { uri, headers, .. } = head;
         let content_type = headers.get(header::CONTENT_TYPE).and_then(|value| value.to_str().ok());
         let media_type = content_type.and_then(|value| value.split(';').next()).unwrap_or("");
         let is_form = media_type.trim().eq_ignore_ascii_case("application/x-www-form-urlencoded");

@@ -4,6 +4,7 @@
 //! arrived, which keeps P2, or up to at most `max_age` before that.
 
 use std::collections::BTreeMap;
+use std::fmt::Debug;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -18,6 +19,7 @@ use clew_runtime::Clock;
 use parking_lot::Mutex;
 
 use super::error::ApiError;
+use super::query::QueryOutcome;
 use super::query_string::QueryParams;
 
 /// A response counts with at least this size, which limits their number.
@@ -51,16 +53,6 @@ impl ResultKey {
             given.time_range().unwrap_or_default().resolve(now, DEFAULT_LOOKBACK);
         let minutes = [start.0 / MINUTE_NANOS, end.0.div_ceil(MINUTE_NANOS)];
         ResultKey { route, tenants: tenants.to_vec(), minutes, parameters }
-    }
-
-    /// The key of a request whose time range is resolved.
-    pub(crate) fn of_request(
-        route: &'static str,
-        tenants: &[TenantId],
-        request: &impl std::fmt::Debug,
-    ) -> ResultKey {
-        let parameters = vec![(String::new(), format!("{request:?}"))];
-        ResultKey { route, tenants: tenants.to_vec(), minutes: [0; 2], parameters }
     }
 
     fn bytes(&self) -> usize {
@@ -113,7 +105,7 @@ impl<T: CacheableResult> ResultsCache<T> {
         key: ResultKey,
         clock: &Clock,
         freshness: &ReadFreshness,
-        query: impl Future<Output = Result<PartialResult<T>, ApiError>>,
+        query: impl Future<Output = QueryOutcome<T>>,
     ) -> Result<CachedResult<T>, ApiError> {
         let (arrived_at, max_age) = (freshness.began_at(), freshness.max_age());
         let slot = self.slot(key.clone());
@@ -141,6 +133,20 @@ impl<T: CacheableResult> ResultsCache<T> {
         Ok(CachedResult { body, age: None })
     }
 
+    /// The same for a step that the running request may share with others. Its time range is resolved.
+    pub(crate) async fn share(
+        &self,
+        clock: &Clock,
+        tenants: &[TenantId],
+        request: &(impl Debug + Sync),
+        query: impl Future<Output = QueryOutcome<T>>,
+    ) -> QueryOutcome<T> {
+        let parameters = vec![(String::new(), format!("{request:?}"))];
+        let key = ResultKey { route: "", tenants: tenants.to_vec(), minutes: [0; 2], parameters };
+        let freshness = ReadFreshness::current().unwrap_or_else(|| ReadFreshness::new(clock, None));
+        Ok(self.get_or_run(key, clock, &freshness, query).await?.body)
+    }
+
     fn slot(&self, key: ResultKey) -> Arc<SlotInUse<T>> {
         let retained = self.retained.get(&key);
         let mut slots = self.slots.lock();
@@ -156,7 +162,6 @@ pub(crate) const MAX_AGE_PARAMETER: &str = "max_age";
 
 #[cfg(test)]
 mod tests {
-    use clew_coordinator::MissingSources;
     use clew_runtime::Deps;
     use clew_runtime::clock::ManualTime;
 
@@ -180,7 +185,7 @@ mod tests {
         let query = async {
             tokio::task::yield_now().await;
             time.advance(Duration::from_secs(1));
-            Ok(PartialResult { value: vec![0; bytes].into(), missing: MissingSources::default() })
+            Ok(PartialResult::complete(vec![0; bytes].into()))
         };
         let clock = time.clock();
         cache

@@ -10,7 +10,7 @@ use clew_traceql::{
 use super::params::parse_span_kind;
 use super::stored_service;
 use crate::http::error::ApiError;
-use crate::trace_reader::conditions::{compare, equals_text, intrinsic, is_service};
+use crate::trace_reader::conditions::{compare_intrinsic, equals_text, is_service};
 
 /// Maximum number of tags in a search. Each becomes up to eight conditions.
 const TAGS_MAX: usize = 50;
@@ -46,7 +46,7 @@ impl JaegerFilter<'_> {
         }
         let duration = |op, bound: Duration| {
             let nanos = i64::try_from(bound.as_nanos()).unwrap_or(i64::MAX);
-            compare(intrinsic(Intrinsic::Duration), op, Static::Duration(nanos))
+            compare_intrinsic(Intrinsic::Duration, op, Static::Duration(nanos))
         };
         // Jaeger shows whole microseconds, and a span must be found by the duration that it shows.
         let max_duration =
@@ -76,7 +76,7 @@ fn has_tag(key: &str, value: &str) -> FieldExpr {
 
 /// The condition for a tag that stands for a field of OTLP.
 fn intrinsic_for_tag(key: &str, value: &str) -> Option<FieldExpr> {
-    let status = |op, status| compare(intrinsic(Intrinsic::Status), op, Static::Status(status));
+    let status = |op, status| compare_intrinsic(Intrinsic::Status, op, Static::Status(status));
     let text = |field| equals(field, Static::string(value));
     Some(match (key, value.to_ascii_lowercase().as_str()) {
         ("error", "true") => status(CompareOp::Eq, SpanStatus::Error),
@@ -95,5 +95,5 @@ fn intrinsic_for_tag(key: &str, value: &str) -> Option<FieldExpr> {
 }
 
 fn equals(field: Intrinsic, value: Static) -> FieldExpr {
-    compare(intrinsic(field), CompareOp::Eq, value)
+    compare_intrinsic(field, CompareOp::Eq, value)
 }

@@ -24,6 +24,7 @@ use super::params::{JaegerParams, required};
 use super::v1::encode;
 use super::{shown_service, stored_service};
 use crate::http::error::ApiError;
+use crate::http::query::QueryOutcome;
 use crate::http::query_string::saturating_nanos;
 use crate::trace_reader::TraceReader;
 
@@ -79,7 +80,7 @@ pub(super) async fn metric(
     reader: &TraceReader<'_>,
     parameters: &JaegerParams,
     metric: MonitorMetric,
-) -> Result<PartialResult<Response>, ApiError> {
+) -> QueryOutcome<Response> {
     let query =
         Arc::new(MonitorQuery::parse(parameters, metric, reader.api.deps.clock.now_unix())?);
     let PartialResult { value: (series, reservation), missing } =
@@ -97,7 +98,7 @@ pub(super) async fn metric(
 async fn read_series(
     reader: &TraceReader<'_>,
     query: &Arc<MonitorQuery>,
-) -> Result<PartialResult<(MonitorSeries, MemoryReservation)>, ApiError> {
+) -> QueryOutcome<(MonitorSeries, MemoryReservation)> {
     let families = FamilySet::from_slice(&[SeriesFamily::Operations]);
     let mut pending = vec![RollupSelection {
         minutes: reader.checked_minutes(query.range())?,

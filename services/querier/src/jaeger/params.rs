@@ -31,7 +31,7 @@ impl JaegerParams {
         body: Body,
         limits: &QueryConfig,
     ) -> Result<JaegerParams, ApiError> {
-        let in_url = QueryParams::parse(head.uri.query().unwrap_or(""))?;
+        let in_url = QueryParams::from_url(&head.uri)?;
         let mut pairs: Vec<_> =
             in_url.iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
         if head.method == Method::POST {

@@ -67,7 +67,7 @@ fn find_page(uri: &Uri) -> Result<String, ApiError> {
         return Ok(format!("compare/{}/{}", parse_trace_id(first)?, parse_trace_id(second)?));
     }
     // Jaeger's links to a span search for its ID.
-    let parameters = QueryParams::parse(uri.query().unwrap_or(""))?;
+    let parameters = QueryParams::from_url(uri)?;
     let span = parameters.get("uiFind").and_then(from_hex).and_then(|id| SpanId::from_wire(&id));
     let span = span.map(|id| format!("?span={id}")).unwrap_or_default();
     Ok(format!("trace/{}{span}", parse_trace_id(ids)?))

@@ -19,6 +19,7 @@ use super::filter::JaegerFilter;
 use super::params::{JaegerParams, parse_trace_id};
 use super::{find_trace, shown_service, stored_service};
 use crate::http::error::ApiError;
+use crate::http::query::QueryOutcome;
 use crate::http::response::{encoding_error, json, with_weight_header};
 use crate::trace_reader::{FetchedTrace, TraceReader, TraceSearch};
 
@@ -82,7 +83,7 @@ pub(super) fn error_body(error: &ApiError) -> Value {
 pub(super) async fn services(
     reader: &TraceReader<'_>,
     parameters: &JaegerParams,
-) -> Result<PartialResult<Response>, ApiError> {
+) -> QueryOutcome<Response> {
     let PartialResult { value, missing } = reader.list_services().await?;
     let names: BTreeSet<&str> = value.iter().map(|name| shown_service(name)).collect();
     respond(parameters, &names, names.len(), missing)
@@ -93,7 +94,7 @@ pub(super) async fn operation_names(
     reader: &TraceReader<'_>,
     parameters: &JaegerParams,
     service: &str,
-) -> Result<PartialResult<Response>, ApiError> {
+) -> QueryOutcome<Response> {
     let PartialResult { value, missing } = reader.list_operations(stored_service(service)).await?;
     let names: BTreeSet<String> = value.into_iter().map(|operation| operation.name).collect();
     respond(parameters, &names, names.len(), missing)
@@ -103,7 +104,7 @@ pub(super) async fn operation_names(
 pub(super) async fn operations(
     reader: &TraceReader<'_>,
     parameters: &JaegerParams,
-) -> Result<PartialResult<Response>, ApiError> {
+) -> QueryOutcome<Response> {
     let PartialResult { value, missing } = list_operations(reader, parameters, "").await?;
     respond(parameters, &value, value.len(), missing)
 }
@@ -114,7 +115,7 @@ pub(super) async fn list_operations(
     reader: &TraceReader<'_>,
     parameters: &JaegerParams,
     unspecified: &'static str,
-) -> Result<PartialResult<Vec<Value>>, ApiError> {
+) -> QueryOutcome<Vec<Value>> {
     let (service, kinds) = (parameters.require("service")?, parameters.span_kinds()?);
     let PartialResult { value, missing } = reader.list_operations(stored_service(service)).await?;
     let shown =
@@ -132,7 +133,7 @@ pub(super) async fn list_operations(
 pub(super) async fn search(
     reader: &TraceReader<'_>,
     parameters: &JaegerParams,
-) -> Result<PartialResult<Response>, ApiError> {
+) -> QueryOutcome<Response> {
     let mut ids = parameters.all("traceID").map(parse_trace_id).collect::<Result<Vec<_>, _>>()?;
     if ids.is_empty() {
         let found = reader.search_traces(&parse_search(reader, parameters)?).await?;
@@ -140,7 +141,7 @@ pub(super) async fn search(
     }
     let mut seen = BTreeSet::new();
     ids.retain(|id| seen.insert(*id));
-    let found = reader.fetch_traces(&ids, None).await?;
+    let found = reader.fetch_traces(&ids).await?;
     reader.check_complete(&found.missing)?;
     ids.retain(|id| found.value.iter().all(|fetched| fetched.trace.id != *id));
     let not_found = |id| json!({"msg": TRACE_NOT_FOUND, "traceID": format_trace_id(id)});
@@ -152,7 +153,7 @@ pub(super) async fn trace(
     reader: &TraceReader<'_>,
     parameters: &JaegerParams,
     id: TraceId,
-) -> Result<PartialResult<Response>, ApiError> {
+) -> QueryOutcome<Response> {
     // These are only hints, and a trace is returned whole wherever it is.
     parameters.time_in_micros("start")?;
     parameters.time_in_micros("end")?;
@@ -168,7 +169,7 @@ pub(super) async fn trace(
 pub(super) async fn dependencies(
     reader: &TraceReader<'_>,
     parameters: &JaegerParams,
-) -> Result<PartialResult<Response>, ApiError> {
+) -> QueryOutcome<Response> {
     let end = parameters.time_in_millis("endTs")?;
     let end = end.unwrap_or_else(|| reader.api.deps.clock.now_unix());
     let longest = Some(reader.limits.metrics_range_max.0).filter(|longest| !longest.is_zero());
@@ -186,7 +187,7 @@ pub(super) async fn dependencies(
 pub(super) async fn list_links(
     reader: &TraceReader<'_>,
     range: TimeRange,
-) -> Result<PartialResult<Vec<DependencyLink>>, ApiError> {
+) -> QueryOutcome<Vec<DependencyLink>> {
     let PartialResult { value, missing } = reader.list_dependencies(range).await?;
     let mut links: BTreeMap<(&str, &str), u64> = BTreeMap::new();
     for edge in value.iter().filter(|edge| edge.is_between_services) {
@@ -203,7 +204,7 @@ pub(super) async fn list_links(
 }
 
 /// `GET /api/metrics/minstep`, in milliseconds. Shorter steps are accepted, but show no more.
-pub(super) fn min_step(parameters: &JaegerParams) -> Result<PartialResult<Response>, ApiError> {
+pub(super) fn min_step(parameters: &JaegerParams) -> QueryOutcome<Response> {
     respond(parameters, &(MINUTE_NANOS / 1_000_000), 0, MissingSources::default())
 }
 
@@ -256,7 +257,7 @@ fn respond(
     data: &impl Serialize,
     total: usize,
     missing: MissingSources,
-) -> Result<PartialResult<Response>, ApiError> {
+) -> QueryOutcome<Response> {
     let envelope = JaegerEnvelope::new(data, total, Vec::new(), &missing);
     let mut body = Vec::new();
     encode(&envelope, parameters.is_pretty(), &mut body).map_err(|error| encoding_error(&error))?;
@@ -268,7 +269,7 @@ async fn respond_with_traces(
     parameters: &JaegerParams,
     PartialResult { value, missing }: PartialResult<Vec<FetchedTrace>>,
     errors: Vec<Value>,
-) -> Result<PartialResult<Response>, ApiError> {
+) -> QueryOutcome<Response> {
     let bytes: u64 =
         value.iter().map(|fetched| traces_bytes(std::slice::from_ref(&fetched.trace))).sum();
     let traces: Vec<_> = value.into_iter().map(LazyJaegerTrace).collect();

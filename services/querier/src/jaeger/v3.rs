@@ -19,6 +19,7 @@ use super::params::{JaegerParams, required};
 use super::v1::{DependencyLink, list_links, list_operations};
 use super::{find_trace, shown_service};
 use crate::http::error::ApiError;
+use crate::http::query::QueryOutcome;
 use crate::http::response::{json, serialize_json, with_weight_header};
 use crate::trace_reader::{FetchedTrace, TraceReader, TraceSearch};
 
@@ -30,9 +31,7 @@ pub(super) fn error_body(error: &ApiError) -> Value {
 }
 
 /// `GET /api/v3/services`
-pub(super) async fn services(
-    reader: &TraceReader<'_>,
-) -> Result<PartialResult<Response>, ApiError> {
+pub(super) async fn services(reader: &TraceReader<'_>) -> QueryOutcome<Response> {
     let PartialResult { value, missing } = reader.list_services().await?;
     let names: BTreeSet<&str> = value.iter().map(|name| shown_service(name)).collect();
     respond(&json!({"services": names}), missing)
@@ -42,7 +41,7 @@ pub(super) async fn services(
 pub(super) async fn operations(
     reader: &TraceReader<'_>,
     parameters: &JaegerParams,
-) -> Result<PartialResult<Response>, ApiError> {
+) -> QueryOutcome<Response> {
     let PartialResult { value, missing } = list_operations(reader, parameters, "internal").await?;
     respond(&json!({"operations": value}), missing)
 }
@@ -52,7 +51,7 @@ pub(super) async fn trace(
     reader: &TraceReader<'_>,
     parameters: &JaegerParams,
     id: TraceId,
-) -> Result<PartialResult<Response>, ApiError> {
+) -> QueryOutcome<Response> {
     // These are only hints, and a trace is returned whole wherever it is.
     parameters.timestamp("startTime")?;
     parameters.timestamp("endTime")?;
@@ -66,7 +65,7 @@ pub(super) async fn trace(
 pub(super) async fn search(
     reader: &TraceReader<'_>,
     parameters: &JaegerParams,
-) -> Result<PartialResult<Response>, ApiError> {
+) -> QueryOutcome<Response> {
     let PartialResult { value, missing } = reader.search_traces(&parse_search(parameters)?).await?;
     if value.is_empty() && missing.is_empty() {
         return Err(ApiError::new(StatusCode::NOT_FOUND, "No traces found"));
@@ -78,7 +77,7 @@ pub(super) async fn search(
 pub(super) async fn summaries(
     reader: &TraceReader<'_>,
     parameters: &JaegerParams,
-) -> Result<PartialResult<Response>, ApiError> {
+) -> QueryOutcome<Response> {
     let PartialResult { value, mut missing } =
         reader.locate_traces(&parse_search(parameters)?).await?;
     let (mut body, mut lookups) = (String::from("{\"summaries\":["), reader.stream_traces(value));
@@ -99,7 +98,7 @@ pub(super) async fn summaries(
 pub(super) async fn dependencies(
     reader: &TraceReader<'_>,
     parameters: &JaegerParams,
-) -> Result<PartialResult<Response>, ApiError> {
+) -> QueryOutcome<Response> {
     let range = parse_range(parameters, "startTime", "endTime")?;
     let PartialResult { value, missing } = list_links(reader, range).await?;
     // In the JSON of protobuf, 64-bit integers are strings.
@@ -135,7 +134,7 @@ fn parse_range(parameters: &JaegerParams, from: &str, to: &str) -> Result<TimeRa
     Ok(TimeRange { start, end })
 }
 
-fn respond(body: &Value, missing: MissingSources) -> Result<PartialResult<Response>, ApiError> {
+fn respond(body: &Value, missing: MissingSources) -> QueryOutcome<Response> {
     Ok(PartialResult { value: serialize_json(body)?, missing })
 }
 

@@ -96,8 +96,8 @@ impl ToolArguments {
             let folded = fold(&name);
             let meant = ALIASES.iter().find(|(alias, _)| *alias == folded);
             let meant = meant.map_or(folded.as_str(), |(_, name)| name);
-            let Some(parameter) = tool.parameters.iter().find(|it| fold(it.name) == meant) else {
-                let known = Vec::from_iter(tool.parameters.iter().map(|it| it.name)).join(", ");
+            let Some(parameter) = tool.all_parameters().find(|it| fold(it.name) == meant) else {
+                let known = Vec::from_iter(tool.all_parameters().map(|it| it.name)).join(", ");
                 let (tool, name) = (tool.name, shorten_text(&name, 50));
                 let message = format!("{tool} has no argument {name:?}; it takes {known}");
                 return Err(ApiError::bad_request(message));
@@ -107,7 +107,7 @@ impl ToolArguments {
                 return Err(ApiError::bad_request(format!("give {} only once", parameter.name)));
             }
         }
-        match tool.parameters.iter().find(|it| it.is_required && !values.contains_key(it.name)) {
+        match tool.all_parameters().find(|it| it.is_required && !values.contains_key(it.name)) {
             Some(it) => {
                 Err(ApiError::bad_request(format!("{} is required. {}", it.name, it.description)))
             }

@@ -14,6 +14,8 @@ pub(super) struct ToolDefinition {
     pub(super) name: &'static str,
     pub(super) description: &'static str,
     pub(super) parameters: &'static [ToolParameter],
+    /// Further parameters, which other tools have as well.
+    pub(super) shared: &'static [ToolParameter],
     pub(super) run: fn(&ToolCall) -> BoxFuture<'_, Result<ToolReport, ApiError>>,
 }
 
@@ -33,6 +35,10 @@ pub(super) enum ParameterType {
 }
 
 impl ToolDefinition {
+    pub(super) fn all_parameters(&self) -> impl Iterator<Item = &ToolParameter> {
+        self.parameters.iter().chain(self.shared)
+    }
+
     pub(super) fn describe(&self) -> Tool {
         let property = |parameter: &ToolParameter| {
             let mut schema = match parameter.kind {
@@ -44,10 +50,10 @@ impl ToolDefinition {
             schema["description"] = parameter.description.into();
             (parameter.name, schema)
         };
-        let required = self.parameters.iter().filter(|it| it.is_required).map(|it| it.name);
+        let required = self.all_parameters().filter(|it| it.is_required).map(|it| it.name);
         let schema = Map::from_iter([
             ("type".to_owned(), "object".into()),
-            ("properties".to_owned(), Value::from_iter(self.parameters.iter().map(property))),
+            ("properties".to_owned(), Value::from_iter(self.all_parameters().map(property))),
             ("required".to_owned(), Value::from_iter(required)),
         ]);
         let hints = ToolAnnotations::new().read_only(true).destructive(false).open_world(false);

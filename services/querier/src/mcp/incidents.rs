@@ -3,7 +3,7 @@
 use clew_api::incidents::{INCIDENTS_LIMIT, IncidentReport, IncidentsQuery};
 use clew_api::params::TimeRangeParams;
 use clew_api::parse_variant;
-use clew_coordinator::{MissingSources, PartialResult};
+use clew_coordinator::PartialResult;
 use serde_json::{Value, json};
 
 use super::call::ToolCall;
@@ -44,10 +44,8 @@ async fn list(call: &ToolCall) -> Result<ToolReport, ApiError> {
 }
 
 async fn show(call: &ToolCall, id: &str) -> Result<ToolReport, ApiError> {
-    let query = async {
-        let found = find_report(&call.api, &call.tenants, id).await;
-        found.map(|value| PartialResult { value, missing: MissingSources::default() })
-    };
+    let query =
+        async { find_report(&call.api, &call.tenants, id).await.map(PartialResult::complete) };
     let ((found, _), offset) = (call.run("incident", query).await?, call.arguments.offset());
     let link = call.link(&format!("incidents/{}", found.id), None, &[]);
     Ok(ToolReport::new(without(&summary(&found), &["notes"]), link)

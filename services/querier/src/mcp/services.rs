@@ -7,7 +7,7 @@ use clew_api::services::{
 };
 use clew_api::slos::{SloReport, SloWindow, SlosQuery};
 use clew_api::{ESTIMATE_NOTE, variant_name};
-use clew_coordinator::{MissingSources, PartialResult};
+use clew_coordinator::PartialResult;
 use clew_promql::connection_name;
 use serde_json::json;
 
@@ -155,7 +155,7 @@ pub(super) async fn suggest_names(call: &ToolCall) -> Option<String> {
         let reader = TenantReader::new(&call.api.coordinator, &call.tenants);
         let scope = resolve_scope(&call.arguments.scope())?;
         let value = suggest(reader, minutes, call.arguments.text("service"), &scope).await?;
-        Ok(PartialResult { value, missing: MissingSources::default() })
+        Ok(PartialResult::complete(value))
     };
     call.run(ServiceHealthQuery::ROUTE, read).await.ok()?.0
 }

@@ -13,9 +13,9 @@ use super::arguments::invalid;
 use super::call::ToolCall;
 use super::report::{ReportList, ToolReport, millis, without};
 use super::tokens::prefix_within;
-use super::trace::{damaged, describe_traces, kind_name, span_not_found, status_name};
+use super::trace::{damaged, describe_traces, span_not_found};
 use crate::http::error::ApiError;
-use crate::tempo::encode::value_json;
+use crate::tempo::encode::{kind_name, status_name, value_json};
 
 /// The part of a long value that one call returns.
 const EXCERPT_TOKENS_MAX: usize = 5_000;

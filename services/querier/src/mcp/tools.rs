@@ -47,6 +47,10 @@ const OFFSET: ToolParameter = optional(
 );
 const TRACE_ID: ToolParameter = required("trace_id", "The ID of the trace, in hex.");
 
+const TIME_RANGE: &[ToolParameter] = &[ENVIRONMENT, NAMESPACE, START, END, OFFSET];
+const COMPARISON: &[ToolParameter] =
+    &[ENVIRONMENT, NAMESPACE, START, END, BASELINE_START, BASELINE_END, OFFSET];
+
 pub(super) static TOOLS: &[ToolDefinition] = &[
     ToolDefinition {
         name: "diagnose",
@@ -66,14 +70,8 @@ pub(super) static TOOLS: &[ToolDefinition] = &[
                 Choice(&["latency", "errors", "traffic"]),
                 "Default: whatever got worse.",
             ),
-            ENVIRONMENT,
-            NAMESPACE,
-            START,
-            END,
-            BASELINE_START,
-            BASELINE_END,
-            OFFSET,
         ],
+        shared: COMPARISON,
         run: |call| comparison::diagnose(call).boxed(),
     },
     ToolDefinition {
@@ -92,9 +90,8 @@ pub(super) static TOOLS: &[ToolDefinition] = &[
                 Text,
                 "A duration before now (2h), RFC 3339 or Unix time. Default: any age.",
             ),
-            END,
-            OFFSET,
         ],
+        shared: &[END, OFFSET],
         run: |call| incidents::report_incidents(call).boxed(),
     },
     ToolDefinition {
@@ -102,33 +99,16 @@ pub(super) static TOOLS: &[ToolDefinition] = &[
         description: "What is failing, and which errors are new? Groups failures by the service, \
             operation, exception and message where they began, with counts, a trend and an \
             example span.",
-        parameters: &[
-            SERVICE,
-            FILTER,
-            ENVIRONMENT,
-            NAMESPACE,
-            START,
-            END,
-            BASELINE_START,
-            BASELINE_END,
-            OFFSET,
-        ],
+        parameters: &[SERVICE, FILTER],
+        shared: COMPARISON,
         run: |call| comparison::list_error_groups(call).boxed(),
     },
     ToolDefinition {
         name: "changes",
         description: "What changed? Lists releases, each with the new version compared to the old \
             one, and the services, dependencies and operations that appeared or vanished.",
-        parameters: &[
-            SERVICE,
-            ENVIRONMENT,
-            NAMESPACE,
-            START,
-            END,
-            BASELINE_START,
-            BASELINE_END,
-            OFFSET,
-        ],
+        parameters: &[SERVICE],
+        shared: COMPARISON,
         run: |call| comparison::list_changes(call).boxed(),
     },
     ToolDefinition {
@@ -143,26 +123,20 @@ pub(super) static TOOLS: &[ToolDefinition] = &[
                 Choice(&["errors", "error_rate", "latency", "requests"]),
                 "The highest come first. Default: errors.",
             ),
-            ENVIRONMENT,
-            NAMESPACE,
-            START,
-            END,
-            OFFSET,
         ],
+        shared: TIME_RANGE,
         run: |call| services::report_health(call).boxed(),
     },
     ToolDefinition {
         name: "dependencies",
         description: "Who calls whom? Lists the calls between services, databases and queues with \
             their counts, failures and mean duration; those with the most failures first.",
-        parameters: &[
-            optional("service", Text, "Only calls from and to this service, database or queue."),
-            ENVIRONMENT,
-            NAMESPACE,
-            START,
-            END,
-            OFFSET,
-        ],
+        parameters: &[optional(
+            "service",
+            Text,
+            "Only calls from and to this service, database or queue.",
+        )],
+        shared: TIME_RANGE,
         run: |call| services::list_dependencies(call).boxed(),
     },
     ToolDefinition {
@@ -174,12 +148,8 @@ pub(super) static TOOLS: &[ToolDefinition] = &[
             optional("operation", Text, "The name of its spans. Default: the busiest."),
             optional("slowest", Flag, "Only the slowest 5 % of the requests."),
             optional("compare", Flag, "Adds the figures of the time before."),
-            ENVIRONMENT,
-            NAMESPACE,
-            START,
-            END,
-            OFFSET,
         ],
+        shared: TIME_RANGE,
         run: |call| comparison::show_operation_tree(call).boxed(),
     },
     ToolDefinition {
@@ -208,12 +178,8 @@ pub(super) static TOOLS: &[ToolDefinition] = &[
             ),
             optional("sort", Choice(&["newest", "slowest", "most_spans"]), "Default: newest."),
             optional("limit", Count, "The number of traces. Default: 10."),
-            ENVIRONMENT,
-            NAMESPACE,
-            START,
-            END,
-            OFFSET,
         ],
+        shared: TIME_RANGE,
         run: |call| search::search_traces(call).boxed(),
     },
     ToolDefinition {
@@ -229,19 +195,16 @@ pub(super) static TOOLS: &[ToolDefinition] = &[
                  sum_over_time(span.x), quantile_over_time(duration, .5, .99).",
             ),
             optional("step", Text, "The interval of a time series, such as 5m. At most 120 steps."),
-            ENVIRONMENT,
-            NAMESPACE,
-            START,
-            END,
-            OFFSET,
         ],
+        shared: TIME_RANGE,
         run: |call| metrics::query_metrics(call).boxed(),
     },
     ToolDefinition {
         name: "attribute_names",
         description: "Lists the attributes that spans have, with their scopes as TraceQL needs \
             them. Use it before you guess a name in a query.",
-        parameters: &[CONTAINS, FILTER, ENVIRONMENT, NAMESPACE, START, END, OFFSET],
+        parameters: &[CONTAINS, FILTER],
+        shared: TIME_RANGE,
         run: |call| attributes::list_names(call).boxed(),
     },
     ToolDefinition {
@@ -251,12 +214,8 @@ pub(super) static TOOLS: &[ToolDefinition] = &[
             required("attribute", "For example resource.service.name, span.http.route or name."),
             CONTAINS,
             FILTER,
-            ENVIRONMENT,
-            NAMESPACE,
-            START,
-            END,
-            OFFSET,
         ],
+        shared: TIME_RANGE,
         run: |call| attributes::list_values(call).boxed(),
     },
     ToolDefinition {
@@ -274,8 +233,8 @@ pub(super) static TOOLS: &[ToolDefinition] = &[
             ),
             optional("errors_only", Flag, "Lists only failed spans, at any depth."),
             optional("logs", Flag, "Lists all log records in order, instead of spans."),
-            OFFSET,
         ],
+        shared: &[OFFSET],
         run: |call| outline::outline_trace(call).boxed(),
     },
     ToolDefinition {
@@ -289,6 +248,7 @@ pub(super) static TOOLS: &[ToolDefinition] = &[
             optional("kind", Choice(&trace::KIND_NAMES), "Only needed if two spans share the ID."),
             optional("offset", Count, "Skips entries of each list, or characters of attribute."),
         ],
+        shared: &[],
         run: |call| span::show_span(call).boxed(),
     },
     ToolDefinition {
@@ -298,15 +258,16 @@ pub(super) static TOOLS: &[ToolDefinition] = &[
         parameters: &[
             required("trace_id", "The ID of the slow or failed trace."),
             required("baseline_trace_id", "The ID of a normal trace, such as diagnose returns."),
-            OFFSET,
         ],
+        shared: &[OFFSET],
         run: |call| trace_diff::compare_traces(call).boxed(),
     },
     ToolDefinition {
         name: "usage",
         description: "Who sends the most bytes, and whose instrumentation is broken? With the rule \
             or remedy for each.",
-        parameters: &[SERVICE, ENVIRONMENT, NAMESPACE, START, END, OFFSET],
+        parameters: &[SERVICE],
+        shared: TIME_RANGE,
         run: |call| super::usage::report_usage(call).boxed(),
     },
 ];

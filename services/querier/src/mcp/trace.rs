@@ -84,18 +84,6 @@ pub(super) fn damaged(error: WireError) -> ApiError {
     ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, format!("a span is damaged: {error}"))
 }
 
-pub(super) fn kind_name(kind: i32) -> &'static str {
-    usize::try_from(kind).ok().and_then(|at| KIND_NAMES.get(at)).unwrap_or(&KIND_NAMES[0])
-}
-
-pub(super) const fn status_name(code: i32) -> &'static str {
-    match code {
-        status::OK => "ok",
-        status::ERROR => "error",
-        _ => "unset",
-    }
-}
-
 /// The outline of a trace, with the self time of each span. Spans are named by their row in it.
 pub(super) struct TimedOutline<'a> {
     trace: &'a Trace,

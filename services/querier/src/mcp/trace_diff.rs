@@ -11,9 +11,9 @@ use serde_json::{Value, json};
 
 use super::call::ToolCall;
 use super::report::{ReportList, ToolReport, millis, without};
-use super::trace::{TimedOutline, damaged, describe_traces, status_name};
+use super::trace::{TimedOutline, damaged, describe_traces};
 use crate::http::error::ApiError;
-use crate::tempo::encode::attribute_changes;
+use crate::tempo::encode::{attribute_changes, status_name};
 
 /// Self times vary between runs. They have changed if they differ by this, plus a quarter.
 const TOLERANCE_NANOS: u64 = 1_000_000;

@@ -30,14 +30,8 @@ pub(super) async fn list_alerts(
         for SloStatus { slo, absent_since, .. } in &statuses.slos {
             if let Some(minute) = absent_since {
                 let (labels, summary) = absent_alert(slo);
-                alerts.push(alert_json(
-                    api,
-                    tenant,
-                    &labels,
-                    &summary,
-                    i64::from(*minute) * 60,
-                    1.0,
-                ));
+                let seconds = i64::from(*minute) * 60;
+                alerts.push(alert_json(api, tenant, &labels, &summary, seconds, 1.0));
             }
         }
         let firing: Vec<_> = statuses.slos.iter().flat_map(firing_alerts).collect();

@@ -76,12 +76,14 @@ fn to_traceql<'a>(
 ) -> Option<(String, BTreeMap<&'a str, String>)> {
     let conditions: Vec<LabelMatcher<'_>> = selector.conditions()?.collect();
     let is_connector = selector.metric()?.starts_with(CONNECTOR_PREFIX);
-    let service_label = if is_connector { "service_name" } else { "service" };
-    let (prefix, by) = match selector.metric()? {
-        name if name.starts_with(SPAN_METRICS_PREFIX) || is_connector => {
-            (SPAN_METRICS_PREFIX, OPERATION)
+    let (prefix, service_label, by) = match selector.metric()? {
+        _ if is_connector => (SPAN_METRICS_PREFIX, "service_name", OPERATION),
+        name if name.starts_with(SPAN_METRICS_PREFIX) => {
+            (SPAN_METRICS_PREFIX, "service", OPERATION)
         }
-        name if name.starts_with(SERVICE_GRAPH_PREFIX) => (SERVICE_GRAPH_PREFIX, SERVICE_FIELD),
+        name if name.starts_with(SERVICE_GRAPH_PREFIX) => {
+            (SERVICE_GRAPH_PREFIX, "server", SERVICE_FIELD)
+        }
         _ => return None,
     };
     let mut labels = BTreeMap::from([("__name__", selector.metric()?.to_owned())]);
@@ -90,10 +92,7 @@ fn to_traceql<'a>(
         let label = condition.label();
         match (prefix, label) {
             (_, "le" | "__name__") => continue,
-            (SPAN_METRICS_PREFIX, _) if label == service_label => {
-                span_conditions.push(string_condition(SERVICE_FIELD, condition))
-            }
-            (SERVICE_GRAPH_PREFIX, "server") => {
+            _ if label == service_label => {
                 span_conditions.push(string_condition(SERVICE_FIELD, condition))
             }
             (SPAN_METRICS_PREFIX, "service_namespace")

@@ -9,7 +9,8 @@ use clew_api::NumberOrText;
 use clew_api::diff::{DiffRequest, DiffTarget, PATCH_FORMAT};
 use clew_coordinator::{PartialResult, TraceLookupResult};
 use clew_model::{TraceId, UnixNanos};
-use http::{HeaderMap, Method, StatusCode};
+use http::request::Parts;
+use http::{Method, StatusCode};
 
 use super::encode::{DiffSide, diff_json};
 use super::not_found::trace_not_found;
@@ -37,16 +38,15 @@ fn parse_target(target: &DiffTarget, side: &str, now: UnixNanos) -> Result<Trace
 /// `POST /api/v2/traces/diff`
 pub(crate) async fn diff_traces(
     State(api): State<Arc<QuerierState>>,
-    method: Method,
-    headers: HeaderMap,
+    head: Parts,
     body: Bytes,
 ) -> Response {
-    run_limited(&api, "diff", &headers, async {
-        if method != Method::POST {
+    run_limited(&api, "diff", &head.headers, async {
+        if head.method != Method::POST {
             let text = "use POST with a body such as {\"base\": {\"traceId\": \"…\"}, \"compare\": {\"traceId\": \"…\"}}";
             return Err(ApiError::new(StatusCode::METHOD_NOT_ALLOWED, text));
         }
-        let tenants = tenant::request_tenants(&headers, &api.config)?;
+        let tenants = tenant::request_tenants(&head.headers, &api.config)?;
         let request: DiffRequest = serde_json::from_slice(&body)
             .map_err(|error| ApiError::bad_request(format!("invalid body: {error}")))?;
         if let Some(format) = request.format.filter(|format| format != PATCH_FORMAT) {

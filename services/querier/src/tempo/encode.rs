@@ -13,7 +13,7 @@ mod tags;
 mod trace;
 mod value;
 
-pub(crate) use diff::{DiffSide, attribute_changes, diff_json, value_json};
+pub(crate) use diff::{DiffSide, attribute_changes, diff_json, kind_name, status_name, value_json};
 pub(crate) use explain::explain_query;
 pub(crate) use metrics::{instant_json, range_json};
 pub(crate) use search::{SearchJson, put_found_trace};

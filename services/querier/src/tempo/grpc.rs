@@ -10,8 +10,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clew_coordinator::request::SearchRequest;
+use clew_coordinator::request::metrics::MetricsRequest;
 use clew_coordinator::{
-    PartialResult, ReadFreshness, SearchProgress, SearchResult, SeriesProgress,
+    PartialResult, QueryConfig, ReadFreshness, SearchProgress, SearchResult, SeriesProgress,
 };
 use clew_model::TenantId;
 use clew_proto::tempopb::streaming_querier_server::{StreamingQuerier, StreamingQuerierServer};
@@ -30,7 +31,7 @@ use tonic::codec::CompressionEncoding;
 use tonic::{Code, Request, Response, Status};
 
 use super::client_options::{ResponseFields, default_to_tempo_fields};
-use super::metrics_params::{for_client, parse_grpc_instant, parse_grpc_range};
+use super::metrics_params::{for_client, parse_grpc_range};
 use super::params::{parse_grpc_search, parse_grpc_tag_names, parse_grpc_tag_values};
 use super::responses::{self, MetricsResult, SearchPolicy};
 use crate::config::QuerierConfig;
@@ -38,6 +39,7 @@ use crate::http::admission::run_admitted;
 use crate::http::error::ApiError;
 use crate::http::freshness::accepted_age;
 use crate::http::partial::PartialResponsePolicy;
+use crate::http::query::QueryOutcome;
 use crate::http::tenant::request_tenants;
 use crate::state::QuerierState;
 
@@ -110,25 +112,39 @@ impl StreamingService {
         to_grpc_status(error)
     }
 
+    /// Reads a request for tags, and who sends it.
+    fn accept_tags<M, R>(
+        &self,
+        request: Request<M>,
+        parse: fn(M, &QueryConfig) -> Result<R, ApiError>,
+    ) -> Result<(StreamCaller, R), Status> {
+        let caller = self.caller(&request)?;
+        Ok((caller, parse(request.into_inner(), &self.0.config.query).map_err(to_grpc_status)?))
+    }
+
+    /// The same for a metrics query.
+    fn accept_metrics(
+        &self,
+        request: Request<QueryRangeRequest>,
+    ) -> Result<(StreamCaller, MetricsRequest), Status> {
+        let caller = self.caller(&request)?;
+        let (metadata, _, request) = request.into_parts();
+        let limits = self.0.limits.for_tenants(&caller.tenants);
+        let request = parse_grpc_range(request, &limits, self.0.deps.clock.now_unix());
+        let request = request.map_err(|error| self.refuse(&caller.tenants, error))?;
+        Ok((caller, for_client(request, metadata.as_ref())))
+    }
+
     /// Runs a request whose response is only sent at the end.
-    fn run_unary<T, I>(
+    fn run_unary<T: Send + 'static, I: Iterator<Item = T> + Send + 'static>(
         &self,
         route: &'static str,
         caller: StreamCaller,
-        response: impl Future<Output = Result<PartialResult<T>, ApiError>> + Send + 'static,
+        response: impl Future<Output = QueryOutcome<T>> + Send + 'static,
         packets: impl FnOnce(T) -> I + Send + 'static,
-    ) -> Response<ResponseStream<T>>
-    where
-        T: Message + Send + 'static,
-        I: Iterator<Item = T> + Send + 'static,
-    {
-        respond(self.run_streaming(
-            route,
-            caller,
-            response,
-            || None,
-            move |whole| (packets(whole), ()),
-        ))
+    ) -> Response<ResponseStream<T>> {
+        let packets = move |whole| (packets(whole), ());
+        respond(self.run_streaming(route, caller, response, || None, packets))
     }
 
     /// Runs a request. While it runs, the client receives the messages from `latest`, and then the
@@ -138,7 +154,7 @@ impl StreamingService {
         &self,
         route: &'static str,
         caller: StreamCaller,
-        response: impl Future<Output = Result<PartialResult<W>, ApiError>> + Send + 'static,
+        response: impl Future<Output = QueryOutcome<W>> + Send + 'static,
         mut latest: impl FnMut() -> Option<T> + Send + 'static,
         packets: impl FnOnce(W) -> (I, H) + Send + 'static,
     ) -> MessageReceiver<T>
@@ -239,16 +255,12 @@ impl StreamingQuerier for StreamingService {
         &self,
         request: Request<SearchTagsRequest>,
     ) -> Result<Response<Self::SearchTagsStream>, Status> {
-        let caller = self.caller(&request)?;
-        let request = parse_grpc_tag_names(request.into_inner(), &self.0.config.query)
-            .map_err(to_grpc_status)?;
+        let (caller, request) = self.accept_tags(request, parse_grpc_tag_names)?;
         let (api, tenants) = (Arc::clone(&self.0), caller.tenants.clone());
         let response = async move { responses::run_tag_names_v1(&api, &tenants, &request).await };
-        Ok(self.run_unary("stream_tag_names_v1", caller, response, |whole| {
-            let SearchTagsResponse { tag_names, metrics } = whole;
-            let packet =
-                move |tag_names| SearchTagsResponse { tag_names, metrics: metrics.clone() };
-            chunks(tag_names, String::len).map(packet)
+        Ok(self.run_unary("stream_tag_names_v1", caller, response, |mut whole| {
+            let parts = chunks(std::mem::take(&mut whole.tag_names), String::len);
+            parts.map(move |tag_names| SearchTagsResponse { tag_names, ..whole.clone() })
         }))
     }
 
@@ -256,9 +268,7 @@ impl StreamingQuerier for StreamingService {
         &self,
         request: Request<SearchTagsRequest>,
     ) -> Result<Response<Self::SearchTagsV2Stream>, Status> {
-        let caller = self.caller(&request)?;
-        let request = parse_grpc_tag_names(request.into_inner(), &self.0.config.query)
-            .map_err(to_grpc_status)?;
+        let (caller, request) = self.accept_tags(request, parse_grpc_tag_names)?;
         let (api, tenants) = (Arc::clone(&self.0), caller.tenants.clone());
         let response = async move { responses::run_tag_names_v2(&api, &tenants, &request).await };
         // The size of tags is limited, so the response fits into one packet.
@@ -269,16 +279,12 @@ impl StreamingQuerier for StreamingService {
         &self,
         request: Request<SearchTagValuesRequest>,
     ) -> Result<Response<Self::SearchTagValuesStream>, Status> {
-        let caller = self.caller(&request)?;
-        let request = parse_grpc_tag_values(request.into_inner(), &self.0.config.query)
-            .map_err(to_grpc_status)?;
+        let (caller, request) = self.accept_tags(request, parse_grpc_tag_values)?;
         let (api, tenants) = (Arc::clone(&self.0), caller.tenants.clone());
         let response = async move { responses::run_tag_values_v1(&api, &tenants, &request).await };
-        Ok(self.run_unary("stream_tag_values_v1", caller, response, |whole| {
-            let SearchTagValuesResponse { tag_values, metrics } = whole;
-            let packet =
-                move |tag_values| SearchTagValuesResponse { tag_values, metrics: metrics.clone() };
-            chunks(tag_values, String::len).map(packet)
+        Ok(self.run_unary("stream_tag_values_v1", caller, response, |mut whole| {
+            let parts = chunks(std::mem::take(&mut whole.tag_values), String::len);
+            parts.map(move |tag_values| SearchTagValuesResponse { tag_values, ..whole.clone() })
         }))
     }
 
@@ -286,18 +292,12 @@ impl StreamingQuerier for StreamingService {
         &self,
         request: Request<SearchTagValuesRequest>,
     ) -> Result<Response<Self::SearchTagValuesV2Stream>, Status> {
-        let caller = self.caller(&request)?;
-        let request = parse_grpc_tag_values(request.into_inner(), &self.0.config.query)
-            .map_err(to_grpc_status)?;
+        let (caller, request) = self.accept_tags(request, parse_grpc_tag_values)?;
         let (api, tenants) = (Arc::clone(&self.0), caller.tenants.clone());
         let response = async move { responses::run_tag_values_v2(&api, &tenants, &request).await };
-        Ok(self.run_unary("stream_tag_values_v2", caller, response, |whole| {
-            let SearchTagValuesV2Response { tag_values, metrics } = whole;
-            let packet = move |tag_values| SearchTagValuesV2Response {
-                tag_values,
-                metrics: metrics.clone(),
-            };
-            chunks(tag_values, Message::encoded_len).map(packet)
+        Ok(self.run_unary("stream_tag_values_v2", caller, response, |mut whole| {
+            let parts = chunks(std::mem::take(&mut whole.tag_values), Message::encoded_len);
+            parts.map(move |tag_values| SearchTagValuesV2Response { tag_values, ..whole.clone() })
         }))
     }
 
@@ -305,12 +305,7 @@ impl StreamingQuerier for StreamingService {
         &self,
         request: Request<QueryRangeRequest>,
     ) -> Result<Response<Self::MetricsQueryRangeStream>, Status> {
-        let caller = self.caller(&request)?;
-        let now = self.0.deps.clock.now_unix();
-        let (metadata, _, request) = request.into_parts();
-        let request = parse_grpc_range(request, &self.0.limits.for_tenants(&caller.tenants), now);
-        let request = request.map_err(|error| self.refuse(&caller.tenants, error))?;
-        let request = for_client(request, metadata.as_ref());
+        let (caller, request) = self.accept_metrics(request)?;
         let (api, tenants, progress) =
             (Arc::clone(&self.0), caller.tenants.clone(), SeriesProgress::with_listener());
         let fields = caller.fields;
@@ -319,35 +314,29 @@ impl StreamingQuerier for StreamingService {
             responses::run_metrics_range(&api, &tenants, &request, fields, &progress).await
         };
         let latest = move || Some(responses::range_update(&listener, &streamed_request, fields));
-        Ok(respond(self.run_streaming(
-            "stream_metrics_range",
-            caller,
-            response,
-            latest,
-            |counted| {
-                let MetricsResult { response, reservation, .. } = counted;
-                let QueryRangeResponse { series, metrics, status, message } = response;
-                let packet = move |series| QueryRangeResponse {
-                    series,
-                    metrics: metrics.clone(),
-                    status,
-                    message: message.clone(),
-                };
-                (chunks(series, Message::encoded_len).map(packet), reservation)
-            },
-        )))
+        let packets =
+            |MetricsResult::<QueryRangeResponse> { mut response, reservation, .. }| {
+                let parts = chunks(std::mem::take(&mut response.series), Message::encoded_len);
+                (
+                    parts.map(move |series| QueryRangeResponse { series, ..response.clone() }),
+                    reservation,
+                )
+            };
+        Ok(respond(self.run_streaming("stream_metrics_range", caller, response, latest, packets)))
     }
 
     async fn metrics_query_instant(
         &self,
         request: Request<QueryInstantRequest>,
     ) -> Result<Response<Self::MetricsQueryInstantStream>, Status> {
-        let caller = self.caller(&request)?;
-        let now = self.0.deps.clock.now_unix();
-        let (metadata, _, request) = request.into_parts();
-        let request = parse_grpc_instant(request, &self.0.limits.for_tenants(&caller.tenants), now);
-        let request = request.map_err(|error| self.refuse(&caller.tenants, error))?;
-        let request = for_client(request, metadata.as_ref());
+        let as_range = |QueryInstantRequest { query, start, end }| QueryRangeRequest {
+            query,
+            start,
+            end,
+            instant: Some(true),
+            ..QueryRangeRequest::default()
+        };
+        let (caller, request) = self.accept_metrics(request.map(as_range))?;
         let (api, tenants, progress) =
             (Arc::clone(&self.0), caller.tenants.clone(), SeriesProgress::with_listener());
         let fields = caller.fields;
@@ -362,13 +351,9 @@ impl StreamingQuerier for StreamingService {
             check_instant_size(&update, fields).is_ok().then_some(update)
         };
         // In one packet, because clients only show the last message of such a query.
-        Ok(respond(self.run_streaming(
-            "stream_metrics_instant",
-            caller,
-            response,
-            latest,
-            |counted| (iter::once(counted.response), counted.reservation),
-        )))
+        let packets =
+            |MetricsResult { response, reservation, .. }| (iter::once(response), reservation);
+        Ok(respond(self.run_streaming("stream_metrics_instant", caller, response, latest, packets)))
     }
 }
 
@@ -421,21 +406,13 @@ impl SentTraces {
 }
 
 /// The complete response. Each packet has its status and metrics.
-fn search_packets(whole: SearchResponse) -> impl Iterator<Item = SearchResponse> {
-    let SearchResponse { traces, metrics, status, message, next_cursor, searched_after_unix_nano } =
-        whole;
-    let traces = traces.into_iter().map(|mut trace| {
+fn search_packets(mut whole: SearchResponse) -> impl Iterator<Item = SearchResponse> {
+    let traces = std::mem::take(&mut whole.traces).into_iter().map(|mut trace| {
         responses::show_first_spanset(&mut trace);
         trace
     });
-    chunks(traces, Message::encoded_len).map(move |traces| SearchResponse {
-        traces,
-        metrics: metrics.clone(),
-        status,
-        message: message.clone(),
-        next_cursor: next_cursor.clone(),
-        searched_after_unix_nano,
-    })
+    chunks(traces, Message::encoded_len)
+        .map(move |traces| SearchResponse { traces, ..whole.clone() })
 }
 
 /// Divides a list into parts that fit into a packet. An empty list becomes one empty part.
@@ -461,12 +438,9 @@ fn chunks<T>(
     })
 }
 
-fn respond<T: Send + 'static>(parts: MessageReceiver<T>) -> Response<ResponseStream<T>> {
-    let answers = stream::unfold(parts, |mut parts| async move {
-        let part = parts.recv().await?;
-        Some((part.map_err(to_grpc_status), parts))
-    });
-    Response::new(answers.boxed())
+fn respond<T: Send + 'static>(mut parts: MessageReceiver<T>) -> Response<ResponseStream<T>> {
+    let parts = stream::poll_fn(move |context| parts.poll_recv(context));
+    Response::new(parts.map(|part| part.map_err(to_grpc_status)).boxed())
 }
 
 /// Converts status codes like Tempo.

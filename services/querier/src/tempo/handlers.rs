@@ -12,7 +12,8 @@ use clew_engine::{SpanPruner, traces_bytes};
 use clew_model::TenantId;
 use clew_model::otlp::encode_for_clients;
 use clew_proto::tempopb;
-use http::{HeaderMap, StatusCode, Uri};
+use http::request::Parts;
+use http::{StatusCode, Uri};
 use prost::Message;
 
 use super::client_options::ResponseFields;
@@ -30,7 +31,8 @@ use super::{metrics_params, params};
 use crate::http::admission::run_limited;
 use crate::http::error::ApiError;
 use crate::http::freshness::accept_max_age;
-use crate::http::partial::{PartialMark, PartialResponsePolicy};
+use crate::http::partial::{PartialMark, PartialResponsePolicy, TRACE_TOO_LARGE};
+use crate::http::query::QueryOutcome;
 use crate::http::query_string::QueryParams;
 use crate::http::response::{json, protobuf, serialize_json, wants_protobuf, with_weight_header};
 use crate::http::tenant;
@@ -48,26 +50,13 @@ pub(crate) struct RequestContext {
 }
 
 impl RequestContext {
-    pub(crate) fn from_request(
-        api: &QuerierState,
-        uri: &Uri,
-        headers: &HeaderMap,
-    ) -> Result<RequestContext, ApiError> {
-        RequestContext::with_form(api, uri, headers, &[])
-    }
-
     /// Also takes parameters from a form, because a URL is too short for the longest queries.
-    fn with_form(
-        api: &QuerierState,
-        uri: &Uri,
-        headers: &HeaderMap,
-        body: &[u8],
-    ) -> Result<RequestContext, ApiError> {
+    pub(crate) fn new(api: &QuerierState, head: &Parts, body: &[u8]) -> Result<Self, ApiError> {
         Ok(RequestContext {
-            tenants: tenant::request_tenants(headers, &api.config)?,
-            parameters: QueryParams::from_url_and_form(uri, headers, body)?,
-            protobuf: wants_protobuf(headers),
-            fields: ResponseFields::from_headers(headers)?,
+            tenants: tenant::request_tenants(&head.headers, &api.config)?,
+            parameters: QueryParams::from_url_and_form(head, body)?,
+            protobuf: wants_protobuf(&head.headers),
+            fields: ResponseFields::from_headers(&head.headers)?,
         })
     }
 }
@@ -76,11 +65,10 @@ impl RequestContext {
 pub(crate) async fn trace_v1(
     State(api): State<Arc<QuerierState>>,
     Path(id): Path<String>,
-    uri: Uri,
-    headers: HeaderMap,
+    head: Parts,
 ) -> Response {
-    run_limited(&api, "trace_v1", &headers, async {
-        let context = RequestContext::from_request(&api, &uri, &headers)?;
+    run_limited(&api, "trace_v1", &head.headers, async {
+        let context = RequestContext::new(&api, &head, &[])?;
         let PartialResult { value, missing } = find_trace(&api, &context, &id, None).await?;
         check_trace_size(&api, &value)?;
         let Some(trace) = value.trace else {
@@ -108,11 +96,10 @@ pub(crate) async fn trace_v1(
 pub(crate) async fn trace_v2(
     State(api): State<Arc<QuerierState>>,
     Path(id): Path<String>,
-    uri: Uri,
-    headers: HeaderMap,
+    head: Parts,
 ) -> Response {
-    run_limited(&api, "trace_v2", &headers, async {
-        let context = RequestContext::from_request(&api, &uri, &headers)?;
+    run_limited(&api, "trace_v2", &head.headers, async {
+        let context = RequestContext::new(&api, &head, &[])?;
         let prune = params::parse_prune(&context.parameters, &api.config.query)?;
         let PartialResult { value, mut missing } = find_trace(&api, &context, &id, prune).await?;
         // Grafana ignores the status, and would say that the trace does not exist.
@@ -127,10 +114,8 @@ pub(crate) async fn trace_v2(
             let why = format!("{} spans do not match the filter", value.left_out);
             missing.add("filtered", "trace".to_owned(), why);
         }
-        if value.too_large {
-            let max = api.config.query.trace_bytes_max;
-            let why = format!("trace exceeds max size (max bytes: {})", max.0);
-            missing.add("trace_too_large", "trace".to_owned(), why);
+        if let Some(why) = size_problem(&api, &value) {
+            missing.add(TRACE_TOO_LARGE, "trace".to_owned(), why);
         }
         let message = missing.message();
         let (bytes, weight) = (traces_bytes(value.trace.as_slice()), value.weight);
@@ -168,13 +153,15 @@ pub(crate) async fn trace_v2(
     .await
 }
 
+/// Says so if the trace is too large to be returned whole.
+pub(crate) fn size_problem(api: &QuerierState, found: &TraceLookupResult) -> Option<String> {
+    let max = api.config.query.trace_bytes_max.0;
+    found.too_large.then(|| format!("trace exceeds max size (max bytes: {max})"))
+}
+
 fn check_trace_size(api: &QuerierState, found: &TraceLookupResult) -> Result<(), ApiError> {
-    if !found.too_large {
-        return Ok(());
-    }
-    let message =
-        format!("trace exceeds max size (max bytes: {})", api.config.query.trace_bytes_max.0);
-    Err(ApiError::new(StatusCode::UNPROCESSABLE_ENTITY, message))
+    let refuse = |why| Err(ApiError::new(StatusCode::UNPROCESSABLE_ENTITY, why));
+    size_problem(api, found).map_or(Ok(()), refuse)
 }
 
 pub(crate) async fn find_trace(
@@ -182,7 +169,7 @@ pub(crate) async fn find_trace(
     context: &RequestContext,
     id: &str,
     prune: Option<SpanPruner>,
-) -> Result<PartialResult<TraceLookupResult>, ApiError> {
+) -> QueryOutcome<TraceLookupResult> {
     let id = params::parse_trace_id(id)?;
     params::check_trace_range(&context.parameters, api.deps.clock.now_unix())?;
     let mut found = api.coordinator.trace(&context.tenants, id, None, prune).await?;
@@ -195,31 +182,26 @@ pub(crate) async fn find_trace(
 /// `GET /api/search`
 pub(crate) async fn search(
     State(api): State<Arc<QuerierState>>,
-    uri: Uri,
-    headers: HeaderMap,
+    head: Parts,
     body: Bytes,
 ) -> Response {
-    if wants_events(&headers) {
-        let events = search_in_events(&api, &uri, &headers, &body).await;
+    if wants_events(&head.headers) {
+        let events = search_in_events(&api, &head, &body).await;
         return events.unwrap_or_else(IntoResponse::into_response);
     }
     // The time in the queue counts towards the timeout.
-    let policy = PartialResponsePolicy::from_headers(&headers, &api.config)
+    let policy = PartialResponsePolicy::from_headers(&head.headers, &api.config)
         .map(|partial| SearchPolicy::new(&api, partial));
-    run_limited(&api, "search", &headers, async {
-        let context = RequestContext::with_form(&api, &uri, &headers, &body)?;
+    run_limited(&api, "search", &head.headers, async {
+        let context = RequestContext::new(&api, &head, &body)?;
         let request = parse_search_request(&api, &context.tenants, &context.parameters)?;
-        let explain = params::parse_explain(&context.parameters)?;
-        let PartialResult { mut value, missing } = responses::run_search(
-            &api,
-            &context.tenants,
-            &request,
-            policy?,
-            &SearchProgress::default(),
-        )
-        .await?;
+        let explain = context.parameters.flag("explain")?;
+        let progress = SearchProgress::default();
+        let search = responses::run_search(&api, &context.tenants, &request, policy?, &progress);
+        let PartialResult { mut value, missing } = search.await?;
+        let clock = &api.deps.clock;
         let response = if context.protobuf {
-            protobuf(search_body(BodyEncoding::Protobuf, value, None, None, &api.deps.clock)?)
+            protobuf(search_body(BodyEncoding::Protobuf, value, None, None, clock)?)
         } else {
             context.fields.restrict_search(&mut value.response);
             let message = context.fields.extension(missing.message());
@@ -228,13 +210,7 @@ pub(crate) async fn search(
                 explain_query(printed.unwrap_or_default(), &value.explanation)
             });
             let explained = context.fields.extension(explained.as_ref());
-            json(search_body(
-                BodyEncoding::Json,
-                value,
-                message.as_deref(),
-                explained,
-                &api.deps.clock,
-            )?)
+            json(search_body(BodyEncoding::Json, value, message.as_deref(), explained, clock)?)
         };
         Ok(api.finish(response, &missing))
     })
@@ -253,14 +229,13 @@ pub(crate) fn parse_search_request(
 
 async fn search_in_events(
     api: &Arc<QuerierState>,
-    uri: &Uri,
-    headers: &HeaderMap,
+    head: &Parts,
     body: &[u8],
 ) -> Result<Response, ApiError> {
-    let context = RequestContext::with_form(api, uri, headers, body)?;
+    let context = RequestContext::new(api, head, body)?;
     let request = parse_search_request(api, &context.tenants, &context.parameters);
     let request = request.inspect_err(|error| api.limits.count(&context.tenants, error))?;
-    search_events(api, StreamCaller::from_headers(headers, &api.config)?, request).await
+    search_events(api, StreamCaller::from_headers(&head.headers, &api.config)?, request).await
 }
 
 macro_rules! metrics_routes {
@@ -268,18 +243,17 @@ macro_rules! metrics_routes {
         $(#[$doc])*
         pub(crate) async fn $handler(
             State(api): State<Arc<QuerierState>>,
-            uri: Uri,
-            headers: HeaderMap,
+            head: Parts,
             body: Bytes,
         ) -> Response {
-            run_limited(&api, stringify!($handler), &headers, async {
-                let context = RequestContext::with_form(&api, &uri, &headers, &body)?;
+            run_limited(&api, stringify!($handler), &head.headers, async {
+                let context = RequestContext::new(&api, &head, &body)?;
                 let now = api.deps.clock.now_unix();
                 let limits = api.limits.for_tenants(&context.tenants);
                 let request = metrics_params::parse_metrics(&context.parameters, &limits, now, $instant)?;
-                let request = metrics_params::for_client(request, &headers);
-                let explain = params::parse_explain(&context.parameters)?;
-                accept_max_age(&context.parameters, &headers)?;
+                let request = metrics_params::for_client(request, &head.headers);
+                let explain = context.parameters.flag("explain")?;
+                accept_max_age(&context.parameters, &head.headers)?;
                 let no_progress = SeriesProgress::default();
                 let PartialResult { value, missing } =
                     $respond(&api, &context.tenants, &request, context.fields, &no_progress).await?;
@@ -307,13 +281,12 @@ macro_rules! tag_routes {
         $(#[$doc])*
         pub(crate) async fn $handler(
             State(api): State<Arc<QuerierState>>,
-            uri: Uri,
-            headers: HeaderMap,
+            head: Parts,
             body: Bytes,
         ) -> Response {
-            run_limited(&api, stringify!($handler), &headers, async {
-                let context = RequestContext::with_form(&api, &uri, &headers, &body)?;
-                let request = $parse(&api, &context, &uri)?;
+            run_limited(&api, stringify!($handler), &head.headers, async {
+                let context = RequestContext::new(&api, &head, &body)?;
+                let request = $parse(&api, &context, &head.uri)?;
                 let PartialResult { mut value, missing } = $respond(&api, &context.tenants, &request).await?;
                 let response = if context.protobuf {
                     PartialMark::Hidden.attach(protobuf(value.encode_to_vec()))
@@ -353,10 +326,6 @@ fn parse_values_request(
     context: &RequestContext,
     uri: &Uri,
 ) -> Result<TagValuesQuery, ApiError> {
-    params::parse_tag_values(
-        &context.parameters,
-        tag_from_path(uri.path())?,
-        &api.config.query,
-        api.deps.clock.now_unix(),
-    )
+    let (tag, now) = (tag_from_path(uri.path())?, api.deps.clock.now_unix());
+    params::parse_tag_values(&context.parameters, tag, &api.config.query, now)
 }

@@ -41,15 +41,12 @@ pub(crate) fn parse(text: &str) -> Result<BTreeMap<String, String>, LogfmtError>
         }
         let key = scanner.take_while(is_bare).to_owned();
         let mut value = String::new();
-        match scanner.peek() {
-            Some('=') => {
-                scanner.next();
-                value = scanner.value()?;
-            }
-            Some(found) if !found.is_whitespace() => {
-                return Err(LogfmtError::Unexpected { found, at: scanner.at });
-            }
-            _ => {}
+        if scanner.peek() == Some('=') {
+            scanner.next();
+            value = scanner.value()?;
+        }
+        if let Some(found) = scanner.peek().filter(|next| !next.is_whitespace()) {
+            return Err(LogfmtError::Unexpected { found, at: scanner.at });
         }
         if tags.contains_key(&key) {
             return Err(LogfmtError::Twice { key });
@@ -90,13 +87,7 @@ impl<'a> LogfmtScanner<'a> {
 
     fn value(&mut self) -> Result<String, LogfmtError> {
         if self.peek() != Some('"') {
-            let value = self.take_while(is_bare).to_owned();
-            return match self.peek() {
-                Some(found) if !found.is_whitespace() => {
-                    Err(LogfmtError::Unexpected { found, at: self.at })
-                }
-                _ => Ok(value),
-            };
+            return Ok(self.take_while(is_bare).to_owned());
         }
         let opened = self.at;
         self.next();
@@ -105,16 +96,10 @@ impl<'a> LogfmtScanner<'a> {
             let at = self.at;
             match self.next() {
                 None => return Err(LogfmtError::Unterminated { at: opened }),
-                Some('"') => break,
+                Some('"') => return Ok(value),
                 Some('\\') => value.push(self.escaped(at)?),
                 Some(c) => value.push(c),
             }
-        }
-        match self.peek() {
-            Some(found) if !found.is_whitespace() => {
-                Err(LogfmtError::Unexpected { found, at: self.at })
-            }
-            _ => Ok(value),
         }
     }
 

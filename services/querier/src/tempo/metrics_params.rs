@@ -45,7 +45,7 @@ pub(crate) fn for_client(request: MetricsRequest, headers: &HeaderMap) -> Metric
     }
 }
 
-/// Converts a request for series from gRPC.
+/// Converts a request from gRPC.
 pub(crate) fn parse_grpc_range(
     request: tempopb::QueryRangeRequest,
     limits: &QueryConfig,
@@ -59,22 +59,6 @@ pub(crate) fn parse_grpc_range(
         exemplars: request.exemplars,
         series: request.max_series,
         instant: request.instant.unwrap_or(false),
-    };
-    Ok(request.check(limits, now)?)
-}
-
-/// Converts a request for values from gRPC.
-pub(crate) fn parse_grpc_instant(
-    request: tempopb::QueryInstantRequest,
-    limits: &QueryConfig,
-    now: UnixNanos,
-) -> Result<MetricsRequest, ApiError> {
-    let request = MetricsParams {
-        query: request.query.into(),
-        start: unless_zero(request.start),
-        end: unless_zero(request.end),
-        instant: true,
-        ..MetricsParams::default()
     };
     Ok(request.check(limits, now)?)
 }

@@ -20,12 +20,14 @@ use clew_model::semconv::{ErrorDescription, SpanError};
 use clew_model::trace::has_conflict;
 use clew_model::wire::WireError;
 use clew_model::{SpanId, Trace};
-use http::{HeaderMap, StatusCode, Uri};
+use http::StatusCode;
+use http::request::Parts;
 
-use super::handlers::{RequestContext, find_trace};
+use super::handlers::{RequestContext, find_trace, size_problem};
 use super::not_found::trace_not_found;
 use crate::http::admission::run_limited;
 use crate::http::error::ApiError;
+use crate::http::partial::TRACE_TOO_LARGE;
 use crate::http::query_string::QueryParams;
 use crate::http::response::with_weight_header;
 use crate::state::QuerierState;
@@ -46,21 +48,18 @@ const ANALYSED_SPAN_BYTES: u64 = 512;
 pub(crate) async fn trace_outline(
     State(api): State<Arc<QuerierState>>,
     Path(id): Path<String>,
-    uri: Uri,
-    headers: HeaderMap,
+    head: Parts,
 ) -> Response {
-    run_limited(&api, "outline", &headers, async {
-        let context = RequestContext::from_request(&api, &uri, &headers)?;
+    run_limited(&api, "outline", &head.headers, async {
+        let context = RequestContext::new(&api, &head, &[])?;
         let (limit, below) =
             (context.parameters.limit(SPANS_LIMIT)?, parse_subtree_root(&context.parameters)?);
         let has_logs = context.parameters.flag("logs")?;
         let has_errors = context.parameters.flag("errors")?;
         let has_path = context.parameters.flag("criticalPath")?;
         let PartialResult { value, mut missing } = find_trace(&api, &context, &id, None).await?;
-        if value.too_large {
-            let max = api.config.query.trace_bytes_max;
-            let why = format!("trace exceeds max size (max bytes: {})", max.0);
-            missing.add("trace_too_large", "trace".to_owned(), why);
+        if let Some(why) = size_problem(&api, &value) {
+            missing.add(TRACE_TOO_LARGE, "trace".to_owned(), why);
         }
         let Some(trace) = value.trace else {
             return Err(match missing.message() {
@@ -152,13 +151,8 @@ fn list_errors(trace: &Trace, outline: &TraceOutline) -> Vec<OutlineError> {
         if span.status_code != status::ERROR && error.exception().is_none() {
             return None;
         }
-        let ErrorDescription { error_type, message, locations: frames, .. } = error.describe();
-        (error_type.is_some() || !message.is_empty()).then(|| OutlineError {
-            span: HexSpanId(*id),
-            error_type: error_type.unwrap_or_default(),
-            message,
-            frames,
-        })
+        let error = error.describe();
+        (error.error_type.is_some() || !error.message.is_empty()).then(|| outline_error(*id, error))
     });
     errors.take(ERRORS_MAX).collect()
 }
@@ -166,11 +160,19 @@ fn list_errors(trace: &Trace, outline: &TraceOutline) -> Vec<OutlineError> {
 /// Where the failure of the trace began, or else the first such place among the spans of the outline.
 fn find_origin(trace: &Trace, outline: &TraceOutline) -> Result<Option<OutlineError>, WireError> {
     let ids = BTreeMap::from_iter(outline.place.iter().zip(&outline.id));
-    Ok(failure_origins(trace)?.into_iter().find_map(|failure| {
-        let span = HexSpanId(**ids.get(&failure.span)?);
-        let ErrorDescription { error_type, message, locations: frames, .. } = failure.error;
-        Some(OutlineError { span, error_type: error_type.unwrap_or_default(), message, frames })
-    }))
+    Ok(failure_origins(trace)?
+        .into_iter()
+        .find_map(|failure| Some(outline_error(**ids.get(&failure.span)?, failure.error))))
+}
+
+fn outline_error(span: SpanId, error: ErrorDescription) -> OutlineError {
+    let ErrorDescription { error_type, message, locations: frames, .. } = error;
+    OutlineError {
+        span: HexSpanId(span),
+        error_type: error_type.unwrap_or_default(),
+        message,
+        frames,
+    }
 }
 
 fn build_logs(logs: &[LoggedEvent<'_>], start: u64) -> TraceLogs {

@@ -1,7 +1,7 @@
 //! Parses and validates the parameters of requests by the rules of the Tempo API. Every error is a
 //! 400 that names the parameter.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use clew_api::params::{ParamError, TimeBounds, TimeExpr, TimeRangeParams};
@@ -37,6 +37,7 @@ const RESERVED: [&str; 10] = [
 ];
 
 const MILLI: u64 = 1_000_000;
+const TAGS_AND_QUERY: &str = "invalid request: can't specify tags and q in the same query";
 
 /// Parses the trace ID in a path.
 pub(crate) fn parse_trace_id(segment: &str) -> Result<TraceId, ApiError> {
@@ -90,11 +91,6 @@ pub(crate) fn parse_prune(
     ))
 }
 
-/// Whether the response should explain how the search ran.
-pub(crate) fn parse_explain(parameters: &QueryParams) -> Result<bool, ApiError> {
-    parameters.flag("explain")
-}
-
 /// A number of generations, where -1 means all.
 fn parse_depth(
     parameters: &QueryParams,
@@ -138,10 +134,7 @@ pub(crate) fn parse_search(
                 ApiError::bad_request("invalid spss: must be a non-negative number")
             })?,
         },
-        exemplars_only: false,
-        skipped_split_traces: BTreeSet::new(),
-        page: None,
-        searched_after: None,
+        ..SearchRequest::default()
     };
     request.page = page.resolve(&request)?;
     request.searched_after = page.searched_after();
@@ -201,9 +194,7 @@ fn search_tags(
 ) -> Result<BTreeMap<String, String>, ApiError> {
     if let Some(text) = parameters.get("tags") {
         if has_query {
-            return Err(ApiError::bad_request(
-                "invalid request: can't specify tags and q in the same query",
-            ));
+            return Err(ApiError::bad_request(TAGS_AND_QUERY));
         }
         return logfmt::parse(text)
             .map_err(|error| ApiError::bad_request(format!("invalid tags: {error}")));
@@ -228,9 +219,7 @@ pub(crate) fn parse_grpc_search(
     limits: &QueryConfig,
 ) -> Result<SearchRequest, ApiError> {
     if !request.tags.is_empty() && !request.query.is_empty() {
-        return Err(ApiError::bad_request(
-            "invalid request: can't specify tags and q in the same query",
-        ));
+        return Err(ApiError::bad_request(TAGS_AND_QUERY));
     }
     check_length(&request.query, limits)?;
     let request = SearchRequest {
@@ -244,10 +233,7 @@ pub(crate) fn parse_grpc_search(
             request.spans_per_span_set,
             limits.default_spans_per_spanset,
         ),
-        exemplars_only: false,
-        skipped_split_traces: BTreeSet::new(),
-        page: None,
-        searched_after: None,
+        ..SearchRequest::default()
     };
     check_search(&request, limits)?;
     Ok(request)
@@ -302,7 +288,7 @@ pub(crate) fn parse_tag_names(
         scope: parse_scope(parameters.get("scope").unwrap_or_default())?,
         query: parse_tag_filter(parameters, limits)?,
         range: resolve_range(parse_search_range(parameters)?, now)?,
-        limit: parse_lenient_limit(parameters, "limit"),
+        limit: parse_lenient_limit(parameters),
         may_sample: parameters.flag("sample")?,
     })
 }
@@ -318,7 +304,7 @@ pub(crate) fn parse_tag_values(
         decoded_again,
         query: parse_tag_filter(parameters, limits)?,
         range: resolve_range(parse_search_range(parameters)?, now)?,
-        limit: parse_lenient_limit(parameters, "limit"),
+        limit: parse_lenient_limit(parameters),
     })
 }
 
@@ -423,8 +409,8 @@ fn inclusive_end(end: u64) -> UnixNanos {
 }
 
 /// Numbers in tag requests are parsed leniently: invalid text means no limit.
-fn parse_lenient_limit(parameters: &QueryParams, name: &str) -> u32 {
-    parameters.integer(name, 0..).ok().flatten().unwrap_or(0)
+fn parse_lenient_limit(parameters: &QueryParams) -> u32 {
+    parameters.integer("limit", 0..).ok().flatten().unwrap_or(0)
 }
 
 #[cfg(test)]

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clew_api::search::UNSEARCHED_TRACES;
+use clew_coordinator::queries::exemplars::unscoped_attribute;
 use clew_coordinator::request::metrics::MetricsRequest;
 use clew_coordinator::request::{SearchRequest, TagNamesQuery, TagScope, TagValuesQuery};
 use clew_coordinator::{
@@ -30,6 +31,7 @@ use super::encode::INTRINSIC_NAMES;
 use super::paging::{encode_cursor, encode_resuming_cursor};
 use crate::http::error::ApiError;
 use crate::http::partial::{PartialResponsePolicy, SEARCH_TIMEOUT};
+use crate::http::query::QueryOutcome;
 use crate::state::QuerierState;
 
 /// Series take up this many times more space in memory than as a message.
@@ -72,7 +74,7 @@ pub(crate) async fn run_search(
     request: &SearchRequest,
     SearchPolicy { partial, has_cursor, time_limit }: SearchPolicy,
     progress: &SearchProgress,
-) -> Result<PartialResult<SearchResult>, ApiError> {
+) -> QueryOutcome<SearchResult> {
     let whole = api.coordinator.search_within(tenants, request, progress, time_limit.as_ref());
     let mut result = match partial.allows_any_search() {
         true => Box::pin(or_indexed_part(api, tenants, request, whole)).await?,
@@ -128,17 +130,18 @@ pub(crate) struct MetricsResult<T> {
 }
 
 impl<T: Message> MetricsResult<T> {
+    /// `to_message` gets the series, what was read, and the status with its text.
     async fn new(
-        response: T,
-        is_estimate: bool,
-        explanation: QueryExplanation,
-        mut reservation: MemoryReservation,
-    ) -> Result<Self, ApiError> {
-        reservation
-            .set(MESSAGE_GROWTH * response.encoded_len() as u64)
-            .await
-            .map_err(ServiceError::from)?;
-        Ok(MetricsResult { response, is_estimate, explanation, reservation })
+        PartialResult { value, missing }: PartialResult<MetricsOutput>,
+        to_message: impl FnOnce(Vec<StepSeries>, tempopb::SearchMetrics, (i32, String)) -> T,
+    ) -> QueryOutcome<Self> {
+        let MetricsOutput { series, is_estimate, explanation, mut reservation, .. } = value;
+        let metrics = search_metrics(value.inspected, value.extent);
+        let response = to_message(series, metrics, partial_status(&missing));
+        let bytes = MESSAGE_GROWTH * response.encoded_len() as u64;
+        reservation.set(bytes).await.map_err(ServiceError::from)?;
+        let value = MetricsResult { response, is_estimate, explanation, reservation };
+        Ok(PartialResult { value, missing })
     }
 }
 
@@ -149,22 +152,13 @@ pub(crate) async fn run_metrics_range(
     request: &MetricsRequest,
     fields: ResponseFields,
     progress: &SeriesProgress,
-) -> Result<PartialResult<MetricsResult<tempopb::QueryRangeResponse>>, ApiError> {
-    let PartialResult { value, missing } =
-        query_metrics(api, tenants, request, fields, progress).await?;
-    let MetricsOutput { series, inspected, extent, is_estimate, explanation, reservation, .. } =
-        value;
-    let (status, message) = partial_status(&missing);
-    let value = tempopb::QueryRangeResponse {
-        series: all_time_series(series, request),
-        metrics: Some(search_metrics(inspected, extent)),
-        status,
-        message,
-    };
-    Ok(PartialResult {
-        value: MetricsResult::new(value, is_estimate, explanation, reservation).await?,
-        missing,
-    })
+) -> QueryOutcome<MetricsResult<tempopb::QueryRangeResponse>> {
+    let found = query_metrics(api, tenants, request, fields, progress).await?;
+    let result = MetricsResult::new(found, |series, metrics, (status, message)| {
+        let series = all_time_series(series, request);
+        tempopb::QueryRangeResponse { series, metrics: Some(metrics), status, message }
+    });
+    result.await
 }
 
 /// The values of a metrics query over its whole range.
@@ -174,22 +168,13 @@ pub(crate) async fn run_metrics_instant(
     request: &MetricsRequest,
     fields: ResponseFields,
     progress: &SeriesProgress,
-) -> Result<PartialResult<MetricsResult<tempopb::QueryInstantResponse>>, ApiError> {
-    let PartialResult { value, missing } =
-        query_metrics(api, tenants, request, fields, progress).await?;
-    let MetricsOutput { series, inspected, extent, is_estimate, explanation, reservation, .. } =
-        value;
-    let (status, message) = partial_status(&missing);
-    let value = tempopb::QueryInstantResponse {
-        series: series.into_iter().map(instant_series).collect(),
-        metrics: Some(search_metrics(inspected, extent)),
-        status,
-        message,
-    };
-    Ok(PartialResult {
-        value: MetricsResult::new(value, is_estimate, explanation, reservation).await?,
-        missing,
-    })
+) -> QueryOutcome<MetricsResult<tempopb::QueryInstantResponse>> {
+    let found = query_metrics(api, tenants, request, fields, progress).await?;
+    let result = MetricsResult::new(found, |series, metrics, (status, message)| {
+        let series = series.into_iter().map(instant_series).collect();
+        tempopb::QueryInstantResponse { series, metrics: Some(metrics), status, message }
+    });
+    result.await
 }
 
 pub(crate) async fn query_metrics(
@@ -198,7 +183,7 @@ pub(crate) async fn query_metrics(
     request: &MetricsRequest,
     fields: ResponseFields,
     progress: &SeriesProgress,
-) -> Result<PartialResult<MetricsOutput>, ApiError> {
+) -> QueryOutcome<MetricsOutput> {
     let counted = api.coordinator.metrics_in_complete_steps(tenants, request, progress).await;
     let PartialResult { mut value, mut missing } =
         counted.map_err(|error| api.limits.to_api_error(tenants, error))?;
@@ -326,7 +311,7 @@ pub(crate) async fn run_tag_names_v1(
     api: &QuerierState,
     tenants: &[TenantId],
     request: &TagNamesQuery,
-) -> Result<PartialResult<tempopb::SearchTagsResponse>, ApiError> {
+) -> QueryOutcome<tempopb::SearchTagsResponse> {
     let PartialResult { value, missing } = query_tag_names(api, tenants, request).await?;
     let mut tag_names: Vec<String> =
         value.scopes.into_iter().flat_map(|scope| scope.tags).collect();
@@ -344,7 +329,7 @@ pub(crate) async fn run_tag_names_v2(
     api: &QuerierState,
     tenants: &[TenantId],
     request: &TagNamesQuery,
-) -> Result<PartialResult<tempopb::SearchTagsV2Response>, ApiError> {
+) -> QueryOutcome<tempopb::SearchTagsV2Response> {
     let PartialResult { value, missing } = query_tag_names(api, tenants, request).await?;
     let mut scopes = value.scopes;
     if request.scope.has_intrinsics() {
@@ -359,12 +344,9 @@ async fn query_tag_names(
     api: &QuerierState,
     tenants: &[TenantId],
     request: &TagNamesQuery,
-) -> Result<PartialResult<TagNamesResult>, ApiError> {
+) -> QueryOutcome<TagNamesResult> {
     if request.scope.leaf_scope().is_none() {
-        return Ok(PartialResult {
-            value: TagNamesResult::default(),
-            missing: MissingSources::default(),
-        });
+        return Ok(PartialResult::complete(TagNamesResult::default()));
     }
     Ok(api.coordinator.tag_names(tenants, request).await?)
 }
@@ -374,7 +356,7 @@ pub(crate) async fn run_tag_values_v1(
     api: &QuerierState,
     tenants: &[TenantId],
     request: &TagValuesQuery,
-) -> Result<PartialResult<tempopb::SearchTagValuesResponse>, ApiError> {
+) -> QueryOutcome<tempopb::SearchTagValuesResponse> {
     let interpretations = tag_interpretations(request).map(tag_v1).collect();
     let PartialResult { value, missing } =
         query_tag_values(api, tenants, request, interpretations).await?;
@@ -390,7 +372,7 @@ pub(crate) async fn run_tag_values_v2(
     api: &QuerierState,
     tenants: &[TenantId],
     request: &TagValuesQuery,
-) -> Result<PartialResult<tempopb::SearchTagValuesV2Response>, ApiError> {
+) -> QueryOutcome<tempopb::SearchTagValuesV2Response> {
     let read = tag_interpretations(request)
         .map(|tag| clew_traceql::parse_field(tag).map(|_| tag.to_owned()));
     let (valid, wrong): (Vec<_>, Vec<_>) = read.partition(Result::is_ok);
@@ -417,12 +399,11 @@ async fn query_tag_values(
     tenants: &[TenantId],
     request: &TagValuesQuery,
     interpretations: Vec<String>,
-) -> Result<PartialResult<TagValuesResult>, ApiError> {
-    let mut response =
-        PartialResult { value: TagValuesResult::default(), missing: MissingSources::default() };
+) -> QueryOutcome<TagValuesResult> {
+    let mut response = PartialResult::complete(TagValuesResult::default());
     for tag in interpretations {
         response = match enum_values(&tag, request.limit) {
-            Some(value) => PartialResult { value, missing: MissingSources::default() },
+            Some(value) => PartialResult::complete(value),
             None => {
                 api.coordinator
                     .tag_values(tenants, &TagValuesQuery { tag, ..request.clone() })
@@ -464,10 +445,7 @@ fn tag_v1(name: &str) -> String {
         "root.name" => "rootName".to_owned(),
         "root.service.name" => "rootServiceName".to_owned(),
         "status.code" => "status".to_owned(),
-        _ => {
-            let quoted = name.replace('\\', "\\\\").replace('"', "\\\"");
-            format!(".\"{quoted}\"")
-        }
+        _ => unscoped_attribute(name),
     }
 }
 

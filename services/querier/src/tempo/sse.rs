@@ -11,12 +11,13 @@ use bytes::Bytes;
 use clew_api::search::SearchErrorEvent;
 use clew_coordinator::request::SearchRequest;
 use clew_proto::tempopb::SearchResponse;
-use futures::stream;
+use futures::stream::{self, StreamExt as _};
 use http::{HeaderMap, StatusCode, header};
 
 use super::encode::SearchJson;
 use super::grpc::{StreamCaller, StreamingService};
 use crate::http::error::ApiError;
+use crate::http::response::encoding_error;
 use crate::state::QuerierState;
 
 const EVENTS: &str = "text/event-stream";
@@ -38,11 +39,8 @@ pub(crate) async fn search_events(
         StreamingService::new(Arc::clone(api)).stream_search("search_events", caller, request);
     let stopping = || ApiError::new(StatusCode::SERVICE_UNAVAILABLE, "the server is stopping");
     let first = parts.recv().await.ok_or_else(stopping)??;
-    let rest = stream::unfold(parts, |mut parts| async move {
-        let part = parts.recv().await?;
-        Some((encode_event(part), parts))
-    });
-    let events = stream::StreamExt::chain(stream::iter([encode_event(Ok(first))]), rest);
+    let rest = stream::poll_fn(move |context| parts.poll_recv(context));
+    let events = stream::iter([Ok(first)]).chain(rest).map(encode_event);
     let headers = [
         ("content-type", EVENTS),
         ("cache-control", "no-store"),
@@ -56,10 +54,7 @@ fn encode_event(part: Result<SearchResponse, ApiError>) -> serde_json::Result<By
     let written = part.and_then(|response| {
         let missing = (!response.message.is_empty()).then_some(response.message.as_str());
         let json = SearchJson { response: &response, missing, explained: None };
-        json.to_vec().map_err(|error| {
-            let message = format!("cannot encode the response: {error}");
-            ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, message)
-        })
+        json.to_vec().map_err(|error| encoding_error(&error))
     });
     Ok(match written {
         Ok(json) => [b"data: ", &*json, b"\n\n"].concat().into(),

@@ -5,13 +5,8 @@ use clew_model::semconv::SERVICE_NAME;
 use clew_traceql::{AttributeScope, CompareOp, FieldExpr, FieldRef, Intrinsic, Static};
 use serde_json::Value;
 
-pub(crate) fn compare(field: FieldRef, op: CompareOp, value: Static) -> FieldExpr {
-    let (left, right) = (FieldExpr::Field(field), FieldExpr::Literal(value));
-    FieldExpr::Compare { op, left: Box::new(left), right: Box::new(right) }
-}
-
-pub(crate) fn intrinsic(intrinsic: Intrinsic) -> FieldRef {
-    FieldRef::intrinsic(intrinsic)
+pub(crate) fn compare_intrinsic(field: Intrinsic, op: CompareOp, value: Static) -> FieldExpr {
+    FieldExpr::compare(FieldRef::intrinsic(field), op, value)
 }
 
 pub(crate) fn service_field() -> FieldRef {
@@ -20,7 +15,7 @@ pub(crate) fn service_field() -> FieldRef {
 
 /// The spans of a service. The empty name stands for those whose resource has none.
 pub(crate) fn is_service(name: &str) -> FieldExpr {
-    let compared = |op| compare(service_field(), op, Static::string(name));
+    let compared = |op| FieldExpr::compare(service_field(), op, Static::string(name));
     match name {
         // TraceQL refuses to compare this attribute with nil, but `!=` is false where it is missing.
         "" => FieldExpr::Not(Box::new(compared(CompareOp::Ne))),
@@ -30,7 +25,7 @@ pub(crate) fn is_service(name: &str) -> FieldExpr {
 
 /// Whether an attribute is this text, or the number, boolean or array that the text spells.
 pub(crate) fn equals_text(field: FieldRef, text: &str) -> FieldExpr {
-    let equals = |value| compare(field.clone(), CompareOp::Eq, value);
+    let equals = |value| FieldExpr::compare(field.clone(), CompareOp::Eq, value);
     let scalars = [Some(Static::string(text)), parse_scalar(text)].into_iter().flatten();
     // TraceQL can only ask whether an array has an element.
     let has_elements = parse_array(text).map(|all| FieldExpr::and(all.into_iter().map(equals)));

@@ -14,11 +14,12 @@ use clew_rollup::{
     RollupSeries, SeriesFamily, ServiceSet, TEXT_BYTES_MAX, USER_SERVICE, to_minute,
 };
 use clew_runtime::units::HumanDuration;
-use clew_traceql::{CompareOp, FieldExpr, Intrinsic, SpanKind, Static};
+use clew_traceql::{CompareOp, FieldExpr, FieldRef, Intrinsic, SpanKind, Static};
 
 use super::TraceReader;
-use super::conditions::{compare, intrinsic, is_service, service_field};
+use super::conditions::{compare_intrinsic, is_service, service_field};
 use crate::http::error::ApiError;
+use crate::http::query::QueryOutcome;
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct SpanOperation {
@@ -31,7 +32,7 @@ pub(crate) struct SpanOperation {
 pub(crate) struct ServiceDependency {
     pub(crate) parent: String,
     pub(crate) child: String,
-    pub(crate) connection: ConnectionType,
+
     /// Whether both send spans, unlike a database or a queue.
     pub(crate) is_between_services: bool,
     pub(crate) calls: u64,
@@ -40,7 +41,7 @@ pub(crate) struct ServiceDependency {
 
 impl TraceReader<'_> {
     /// The names of all services, sorted. The empty name stands for spans without one.
-    pub(crate) async fn list_services(&self) -> Result<PartialResult<Vec<String>>, ApiError> {
+    pub(crate) async fn list_services(&self) -> QueryOutcome<Vec<String>> {
         let (mut names, mut is_exact) = (BTreeSet::new(), true);
         let visit = |rollup: &Rollup| {
             for series in counted_series(rollup) {
@@ -63,10 +64,7 @@ impl TraceReader<'_> {
     }
 
     /// The names and kinds of a service's spans, sorted.
-    pub(crate) async fn list_operations(
-        &self,
-        service: &str,
-    ) -> Result<PartialResult<Vec<SpanOperation>>, ApiError> {
+    pub(crate) async fn list_operations(&self, service: &str) -> QueryOutcome<Vec<SpanOperation>> {
         let (mut operations, mut inexact_kinds) = (BTreeSet::new(), BTreeSet::new());
         let mut missing = MissingSources::default();
         if is_whole(service) {
@@ -92,9 +90,9 @@ impl TraceReader<'_> {
             inexact_kinds.extend(SpanKind::ALL);
         }
         for kind in inexact_kinds {
-            let of_kind = compare(intrinsic(Intrinsic::Kind), CompareOp::Eq, Static::Kind(kind));
+            let of_kind = compare_intrinsic(Intrinsic::Kind, CompareOp::Eq, Static::Kind(kind));
             let filter = FieldExpr::and([is_service(service), of_kind]);
-            let names = self.list_values(&intrinsic(Intrinsic::Name), &filter).await?;
+            let names = self.list_values(&FieldRef::intrinsic(Intrinsic::Name), &filter).await?;
             operations.extend(names.value.into_iter().map(|name| SpanOperation { name, kind }));
             missing.merge(names.missing);
         }
@@ -106,7 +104,7 @@ impl TraceReader<'_> {
     pub(crate) async fn list_dependencies(
         &self,
         range: TimeRange,
-    ) -> Result<PartialResult<Vec<ServiceDependency>>, ApiError> {
+    ) -> QueryOutcome<Vec<ServiceDependency>> {
         let mut edges: BTreeMap<_, (f64, f64)> = BTreeMap::new();
         let (mut services, mut has_overflow) = (BTreeSet::new(), false);
         let visit = |rollup: &Rollup| {
@@ -160,14 +158,7 @@ impl TraceReader<'_> {
             if !is_entry {
                 let (parent, child) = (parent.to_string(), child.to_string());
                 let [calls, errors] = [calls, errors].map(round_count);
-                value.push(ServiceDependency {
-                    parent,
-                    child,
-                    connection,
-                    is_between_services,
-                    calls,
-                    errors,
-                });
+                value.push(ServiceDependency { parent, child, is_between_services, calls, errors });
             }
         }
         Ok(PartialResult { value, missing })

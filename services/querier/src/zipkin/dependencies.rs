@@ -21,6 +21,7 @@ use clew_zipkin::keys;
 use serde::Serialize;
 
 use crate::http::error::ApiError;
+use crate::http::query::QueryOutcome;
 use crate::http::response::encoding_error;
 use crate::trace_reader::TraceReader;
 use crate::trace_reader::services::totals;
@@ -69,7 +70,7 @@ impl LinkCounts {
 pub(super) async fn list_links(
     reader: &TraceReader<'_>,
     range: TimeRange,
-) -> Result<PartialResult<Vec<DependencyLink>>, ApiError> {
+) -> QueryOutcome<Vec<DependencyLink>> {
     let api = reader.api;
     let deadline = api.deps.clock.monotonic().saturating_add(api.config.query_timeout.0 / 3 * 2);
     let PartialResult { value: edges, mut missing } = reader.list_dependencies(range).await?;

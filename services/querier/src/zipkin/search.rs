@@ -11,7 +11,7 @@ use super::remote_service_fields;
 use crate::http::error::ApiError;
 use crate::http::query_string::QueryParams;
 use crate::trace_reader::TraceReader;
-use crate::trace_reader::conditions::{compare, equals_text, intrinsic, is_service};
+use crate::trace_reader::conditions::{compare_intrinsic, equals_text, is_service};
 
 const LIMIT_DEFAULT: u64 = 10;
 const LOOKBACK_DEFAULT: Duration = Duration::from_secs(24 * 3_600);
@@ -31,7 +31,7 @@ impl ZipkinSearch {
         let mut conditions = Vec::new();
         if let Some(name) = params.get("spanName").filter(|name| !name.eq_ignore_ascii_case("all"))
         {
-            conditions.push(equals_in_any_case(&intrinsic(Intrinsic::Name), name));
+            conditions.push(equals_in_any_case(&FieldRef::intrinsic(Intrinsic::Name), name));
         }
         if let Some(name) = params.get("remoteServiceName") {
             let either = remote_service_fields().map(|field| equals_in_any_case(&field, name));
@@ -85,15 +85,18 @@ fn parse_term(term: &str) -> Option<FieldExpr> {
         return None;
     }
     let has_status =
-        |status| compare(intrinsic(Intrinsic::Status), CompareOp::Eq, Static::Status(status));
-    let is = |field, text: &str| compare(intrinsic(field), CompareOp::Eq, Static::string(text));
+        |status| compare_intrinsic(Intrinsic::Status, CompareOp::Eq, Static::Status(status));
+    let is = |field, text: &str| compare_intrinsic(field, CompareOp::Eq, Static::string(text));
     let has_text = |field| match value {
-        "" => compare(intrinsic(field), CompareOp::Ne, Static::string("")),
+        "" => compare_intrinsic(field, CompareOp::Ne, Static::string("")),
         _ => is(field, value),
     };
     let attribute = FieldRef::attribute(None, key);
     let mut ways = match value {
-        "" => vec![compare(attribute, CompareOp::Ne, Static::Nil), is(Intrinsic::EventName, key)],
+        "" => vec![
+            FieldExpr::compare(attribute, CompareOp::Ne, Static::Nil),
+            is(Intrinsic::EventName, key),
+        ],
         _ => vec![equals_text(attribute, value)],
     };
     // These tags are not stored as attributes.
@@ -114,7 +117,7 @@ fn parse_term(term: &str) -> Option<FieldExpr> {
 fn parse_durations(params: &QueryParams) -> Result<Option<FieldExpr>, ApiError> {
     let bound = |op, micros: u64| {
         let nanos = i64::try_from(micros.saturating_mul(1_000)).unwrap_or(i64::MAX);
-        compare(intrinsic(Intrinsic::Duration), op, Static::Duration(nanos))
+        compare_intrinsic(Intrinsic::Duration, op, Static::Duration(nanos))
     };
     match (params.integer("minDuration", 1u64..)?, params.integer("maxDuration", 1u64..)?) {
         (None, None) => Ok(None),

@@ -61,34 +61,13 @@ impl<'a> DiffSide<'a> {
         path
     }
 
-    fn kind(&self, at: usize) -> &'static str {
-        let kind = usize::try_from(self.outline.kind[at]).ok();
-        let kinds = [
-            SpanKind::Unspecified,
-            SpanKind::Internal,
-            SpanKind::Server,
-            SpanKind::Client,
-            SpanKind::Producer,
-            SpanKind::Consumer,
-        ];
-        kind.and_then(|at| kinds.get(at)).unwrap_or(&SpanKind::Unspecified).as_str()
-    }
-
-    fn status(&self, at: usize) -> &'static str {
-        match self.outline.status[at] {
-            1 => SpanStatus::Ok.as_str(),
-            2 => SpanStatus::Error.as_str(),
-            _ => SpanStatus::Unset.as_str(),
-        }
-    }
-
     fn reference(&self, at: usize, path: Vec<usize>) -> PatchSpan {
         let outline = &self.outline;
         PatchSpan {
             path,
             service: outline.services[outline.service[at] as usize].clone(),
             name: outline.names[outline.name[at] as usize].clone(),
-            kind: self.kind(at).to_owned(),
+            kind: kind_name(outline.kind[at]).to_owned(),
             duration_nanos: None,
             status: None,
         }
@@ -97,7 +76,7 @@ impl<'a> DiffSide<'a> {
     fn snapshot(&self, at: usize, path: Vec<usize>) -> PatchSpan {
         PatchSpan {
             duration_nanos: Some(self.outline.length[at]),
-            status: Some(self.status(at).to_owned()),
+            status: Some(status_name(self.outline.status[at]).to_owned()),
             ..self.reference(at, path)
         }
     }
@@ -226,7 +205,7 @@ fn field_changes(
     if before.abs_diff(after) as f64 > tolerance {
         changes.push(change("duration_nanos", before.into(), after.into()));
     }
-    let (before, after) = (base.status(at), compare.status(other));
+    let [before, after] = [base.outline.status[at], compare.outline.status[other]].map(status_name);
     if before != after {
         changes.push(change("status", before.into(), after.into()));
     }
@@ -272,4 +251,14 @@ pub(crate) fn attribute_changes(
 pub(crate) fn value_json(value: AnyValueView<'_>) -> Result<Value, WireError> {
     // The text is valid JSON, so only its depth could be refused.
     plain_json::format_value(value)?.parse().map_err(|_| WireError::TooDeep)
+}
+
+pub(crate) fn kind_name(kind: i32) -> &'static str {
+    let known = usize::try_from(kind).ok().and_then(|at| SpanKind::ALL.get(at));
+    known.unwrap_or(&SpanKind::Unspecified).as_str()
+}
+
+pub(crate) fn status_name(code: i32) -> &'static str {
+    let known = usize::try_from(code).ok().and_then(|at| SpanStatus::ALL.get(at));
+    known.unwrap_or(&SpanStatus::Unset).as_str()
 }

@@ -8,7 +8,6 @@ use clew_proto::tempopb::{
     Exemplar, InstantSeries, PartialStatus, QueryInstantResponse, QueryRangeResponse,
     SearchMetrics, TimeSeries,
 };
-use serde::ser::{Serialize, SerializeMap, Serializer};
 
 use super::PARTIAL;
 use super::raw_json::{put, put_list};
@@ -40,10 +39,8 @@ pub(crate) fn range_json(
     explained: Option<&ExplainedQuery>,
 ) -> serde_json::Result<SeriesJson<TimeSeries>> {
     let QueryRangeResponse { series, metrics, status, message } = response;
-    Ok(SeriesJson::new(
-        series,
-        response_tail((metrics.as_ref(), status, &message), is_estimate, explained)?,
-    ))
+    let tail = response_tail((metrics.as_ref(), status, &message), is_estimate, explained)?;
+    Ok(SeriesJson::new(series, tail))
 }
 
 /// The same with one value per series.
@@ -53,10 +50,8 @@ pub(crate) fn instant_json(
     explained: Option<&ExplainedQuery>,
 ) -> serde_json::Result<SeriesJson<InstantSeries>> {
     let QueryInstantResponse { series, metrics, status, message } = response;
-    Ok(SeriesJson::new(
-        series,
-        response_tail((metrics.as_ref(), status, &message), is_estimate, explained)?,
-    ))
+    let tail = response_tail((metrics.as_ref(), status, &message), is_estimate, explained)?;
+    Ok(SeriesJson::new(series, tail))
 }
 
 /// A series of either kind.
@@ -133,7 +128,10 @@ impl EncodableSeries for InstantSeries {
     }
 
     fn put(&self, out: &mut Vec<u8>, _: &mut TimestampCache) -> serde_json::Result<()> {
-        put(out, "", &InstantSeriesJson(self))
+        put(out, r#"{"labels":"#, &AttributesJson(&self.labels))?;
+        put(out, r#","value":"#, &Double(self.value))?;
+        out.push(b'}');
+        Ok(())
     }
 }
 
@@ -151,9 +149,7 @@ impl EncodableSeries for TimeSeries {
             put_value(out, sample.value)
         })?;
         if !exemplars.is_empty() {
-            put_list(out, r#","exemplars":"#, exemplars, |out, one| {
-                put(out, "", &ExemplarJson(one))
-            })?;
+            put_list(out, r#","exemplars":"#, exemplars, put_exemplar)?;
         }
         out.push(b'}');
         Ok(())
@@ -213,27 +209,12 @@ fn put_value(out: &mut Vec<u8>, value: f64) -> serde_json::Result<()> {
     Ok(())
 }
 
-struct ExemplarJson<'a>(&'a Exemplar);
-
-impl Serialize for ExemplarJson<'_> {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let mut map = serializer.serialize_map(Some(3))?;
-        map.serialize_entry("labels", &AttributesJson(&self.0.labels))?;
-        map.serialize_entry("value", &Double(self.0.value))?;
-        map.serialize_entry("timestampMs", &Int64Json(self.0.timestamp_ms))?;
-        map.end()
-    }
-}
-
-struct InstantSeriesJson<'a>(&'a InstantSeries);
-
-impl Serialize for InstantSeriesJson<'_> {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let mut map = serializer.serialize_map(Some(2))?;
-        map.serialize_entry("labels", &AttributesJson(&self.0.labels))?;
-        map.serialize_entry("value", &Double(self.0.value))?;
-        map.end()
-    }
+fn put_exemplar(out: &mut Vec<u8>, exemplar: &Exemplar) -> serde_json::Result<()> {
+    put(out, r#"{"labels":"#, &AttributesJson(&exemplar.labels))?;
+    put(out, r#","value":"#, &Double(exemplar.value))?;
+    put(out, r#","timestampMs":"#, &Int64Json(exemplar.timestamp_ms))?;
+    out.push(b'}');
+    Ok(())
 }
 
 #[cfg(test)]
