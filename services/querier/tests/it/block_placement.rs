@@ -59,10 +59,7 @@ async fn responses(cluster: &TestCluster) -> Vec<serde_json::Value> {
 }
 
 fn calls(cluster: &TestCluster, result: &str) -> u64 {
-    let metrics = cluster.metrics.render().unwrap();
-    let name = format!("clew_querier_block_calls_total{{result=\"{result}\"}} ");
-    let line = metrics.lines().find_map(|line| line.strip_prefix(&name)).unwrap();
-    line.parse().unwrap()
+    cluster.metric(&format!("clew_querier_block_calls_total{{result=\"{result}\"}}"))
 }
 
 /// A querier that fails every call with this kind of error.

@@ -13,16 +13,11 @@ use crate::traffic::{END, Parameters, START, SpanDraft, Traffic, items, row, row
 const SUBTOTAL_HITS: &str =
     r#"clew_querier_memory_cache_requests_total{cache="subtotals",result="hit"}"#;
 
-fn metric(traffic: &Traffic, name: &str) -> u64 {
-    let metrics = traffic.cluster.metrics.render().unwrap();
-    let value = |line: &str| line.strip_prefix(name)?.trim().parse().ok();
-    metrics.lines().find_map(value).unwrap()
-}
-
 async fn sum_flushes(traffic: &Traffic) {
-    let rounds = || metric(traffic, "clew_querier_rollup_checkpoint_rounds_total");
+    let rounds = || traffic.cluster.metric("clew_querier_rollup_checkpoint_rounds_total");
     let (cluster, before) = (&traffic.cluster, rounds());
-    let is_summed = || rounds() > before && metric(traffic, "clew_querier_unsummed_blocks") == 0;
+    let is_summed =
+        || rounds() > before && traffic.cluster.metric("clew_querier_unsummed_blocks") == 0;
     tokio::select! {
         () = cluster.querier.sum_rollups(cluster.stop.clone()) => {}
         () = advance_until(cluster, is_summed) => {}
@@ -63,7 +58,7 @@ fn take_fetched(traffic: &Traffic) -> Vec<TraceId> {
 async fn only_the_traces_that_have_changed_are_joined_again() {
     let (traffic, roots) = continued_traces().await;
     assert_eq!(counts(&traffic).await, "api 20 0, 60 spans");
-    assert!(metric(&traffic, "clew_querier_rollup_checkpoint_reads_total") >= 2);
+    assert!(traffic.cluster.metric("clew_querier_rollup_checkpoint_reads_total") >= 2);
     assert_eq!(take_fetched(&traffic).len(), 20);
 
     traffic.add(traffic.root("shop", 59));
@@ -122,8 +117,8 @@ async fn a_refresh_adds_late_spans_to_the_sums_that_it_has_cached() {
         sum_flushes(&traffic).await;
         assert_eq!(refresh_requests(&traffic, "late").await, Some((2 * flush).to_string()));
     }
-    assert!(metric(&traffic, SUBTOTAL_HITS) >= LATE_FLUSHES);
-    let written = metric(&traffic, "clew_querier_rollup_run_partitions_total");
+    assert!(traffic.cluster.metric(SUBTOTAL_HITS) >= LATE_FLUSHES);
+    let written = traffic.cluster.metric("clew_querier_rollup_run_partitions_total");
     assert!(written > 1 + LATE_FLUSHES, "no runs were merged");
 }
 
@@ -138,7 +133,7 @@ async fn a_refresh_does_not_count_a_deleted_trace_from_the_sums_that_it_has_cach
     for _ in 0..2 {
         assert_eq!(refresh_requests(&traffic, "till").await.as_deref(), Some("2"));
     }
-    assert!(metric(&traffic, SUBTOTAL_HITS) > 0);
+    assert!(traffic.cluster.metric(SUBTOTAL_HITS) > 0);
 
     let deletion = CatalogCommand::DeleteTraces(DeleteTraces {
         tenant: TenantId::single(),
@@ -175,5 +170,5 @@ async fn a_range_that_slides_counts_each_of_its_minutes_once() {
         let services = rows(&health["services"], "name requests");
         assert!(services.contains(&expected), "{expected}: {services:?}");
     }
-    assert!(metric(&traffic, SUBTOTAL_HITS) >= 12);
+    assert!(traffic.cluster.metric(SUBTOTAL_HITS) >= 12);
 }

@@ -73,6 +73,12 @@ impl TestResponse {
         traces.iter().map(|trace| trace["traceID"].as_str().unwrap().to_owned()).collect()
     }
 
+    /// The body of a response that has to be complete.
+    pub(crate) fn complete_json(&self) -> serde_json::Value {
+        assert_eq!((self.status, self.partial()), (StatusCode::OK, None), "{}", self.text());
+        self.json()
+    }
+
     /// The header that lists what is missing from a partial response.
     pub(crate) fn partial(&self) -> Option<&str> {
         self.headers.get("x-clew-partial").map(|value| value.to_str().unwrap())
@@ -201,6 +207,12 @@ impl TestCluster {
         Channel::local(self.querier.block_server())
     }
 
+    /// The value of a metric, whose name includes its labels.
+    pub(crate) fn metric(&self, name: &str) -> u64 {
+        let metrics = self.metrics.render().unwrap();
+        metrics.lines().find_map(|line| line.strip_prefix(name)?.trim().parse().ok()).unwrap()
+    }
+
     /// Starts the querier's background work.
     pub(crate) fn start(&self) {
         let (querier, stop) = (self.querier.clone(), self.stop.clone());
@@ -245,14 +257,7 @@ impl TestCluster {
         let query =
             percent_encoding::utf8_percent_encode(&query, percent_encoding::NON_ALPHANUMERIC);
         let path = format!("/api/metrics/query?q={query}&start={start}&end={end}");
-        let response = self.get(&path).await;
-        assert_eq!(
-            (response.status, response.partial()),
-            (StatusCode::OK, None),
-            "{}",
-            response.text()
-        );
-        response.json()["series"][0]["value"].as_f64().unwrap()
+        self.get(&path).await.complete_json()["series"][0]["value"].as_f64().unwrap()
     }
 
     /// Runs a TraceQL search. `more` is appended to the query string.

@@ -6,7 +6,6 @@ use clew_querier::{QuerierConfig, QueryConfig};
 use http::{Request, StatusCode, header};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Value, json};
-use tower::ServiceExt;
 
 use crate::cluster::{NOW, TestCluster};
 use crate::spans::{TestSpan, child, root};
@@ -48,10 +47,8 @@ async fn form(cluster: &TestCluster, path: &str, pairs: &[(&str, &str)]) -> (Sta
         .header(header::CONTENT_TYPE, "application/x-www-form-urlencoded")
         .body(Body::from(body))
         .unwrap();
-    let response = cluster.querier.router().oneshot(request).await.unwrap();
-    let status = response.status();
-    let body = axum::body::to_bytes(response.into_body(), 1 << 20).await.unwrap();
-    (status, serde_json::from_slice(&body).unwrap())
+    let response = cluster.send(request).await;
+    (response.status, serde_json::from_slice(&response.body).unwrap())
 }
 
 async fn post_ok(cluster: &TestCluster, path: &str, pairs: &[(&str, &str)]) -> Value {

@@ -270,51 +270,10 @@ impl FakeShard {
         let source = TableSource::sealed(&name, Arc::new(table), rows, self.tasks.clone());
         Ok(HeadLookup::Source(Arc::new(source), split.into_iter().collect()))
     }
-
-    fn engine(&self) -> QueryEngine {
-        QueryEngine::new(self.tasks.clone(), QueryLimits::default())
-    }
 }
 
 fn to_status(error: QueryError) -> Status {
     ServiceError::new(error.kind(), "query", error.to_string()).into()
-}
-
-impl FakeShard {
-    /// Runs a leaf query on the head, or reports that its entries were flushed.
-    async fn answer(
-        &self,
-        tenant: &str,
-        cut: &Cut,
-        leaf_operation: LeafOperation,
-    ) -> Result<Result<leaf_response::LeafResult, HeadLookup>, Status> {
-        self.check_available()?;
-        self.maybe_flush(&self.flushes_before_read).await;
-        self.searches.fetch_add(
-            usize::from(matches!(leaf_operation, LeafOperation::Search(_))),
-            Ordering::SeqCst,
-        );
-        if matches!(leaf_operation, LeafOperation::Search(_))
-            && self.refuses_searches.load(Ordering::SeqCst)
-        {
-            return Err(to_status(QueryError::LimitExceeded { what: "spans", limit: 1 }));
-        }
-        if let LeafOperation::Fetch(request) = &leaf_operation {
-            self.maybe_flush(&self.flushes_before_fetch).await;
-            for id in clew_engine::decode_ids(&request.trace_ids).unwrap() {
-                *self.fetches.lock().entry(id).or_default() += 1;
-            }
-        }
-        match self.look_up_head(tenant, cut)? {
-            HeadLookup::Source(source, _) => {
-                let outcome =
-                    self.engine().execute(&[source], leaf_operation).await.map_err(to_status)?;
-                assert!(outcome.failed.is_empty());
-                Ok(Ok(outcome.response))
-            }
-            moved => Ok(Err(moved)),
-        }
-    }
 }
 
 #[tonic::async_trait]
@@ -349,8 +308,30 @@ impl ShardService for FakeShard {
         let Some(leaf_request::LeafSources::Head(cut)) = leaf_sources else {
             panic!("a head is asked")
         };
-        let answer = self.answer(&tenant, &cut, leaf_operation.unwrap()).await?;
-        let answer = answer.unwrap_or(leaf_response::LeafResult::Moved(leaf_response::Moved {}));
+        let operation = leaf_operation.unwrap();
+        self.check_available()?;
+        self.maybe_flush(&self.flushes_before_read).await;
+        if let LeafOperation::Search(_) = operation {
+            self.searches.fetch_add(1, Ordering::SeqCst);
+            if self.refuses_searches.load(Ordering::SeqCst) {
+                return Err(to_status(QueryError::LimitExceeded { what: "spans", limit: 1 }));
+            }
+        }
+        if let LeafOperation::Fetch(request) = &operation {
+            self.maybe_flush(&self.flushes_before_fetch).await;
+            for id in clew_engine::decode_ids(&request.trace_ids).unwrap() {
+                *self.fetches.lock().entry(id).or_default() += 1;
+            }
+        }
+        let answer = match self.look_up_head(&tenant, &cut)? {
+            HeadLookup::Source(source, _) => {
+                let engine = QueryEngine::new(self.tasks.clone(), QueryLimits::default());
+                let outcome = engine.execute(&[source], operation).await.map_err(to_status)?;
+                assert!(outcome.failed.is_empty());
+                outcome.response
+            }
+            _ => leaf_response::LeafResult::Moved(leaf_response::Moved {}),
+        };
         Ok(Response::new(LeafResponse { leaf_result: Some(answer), failed: Vec::new() }))
     }
 

@@ -234,14 +234,9 @@ impl Traffic {
     /// The response, which has to be complete.
     pub(crate) async fn get(&self, path: &str, parameters: Parameters<'_>) -> Value {
         let response = self.request(Method::GET, path, parameters, String::new()).await;
-        assert_eq!(
-            (response.status, response.partial()),
-            (StatusCode::OK, None),
-            "{}",
-            response.text()
-        );
-        assert_ne!(response.json()["status"], "PARTIAL", "{}", response.text());
-        response.json()
+        let found = response.complete_json();
+        assert_ne!(found["status"], "PARTIAL", "{found}");
+        found
     }
 
     /// The same for the hour, unless the parameters have another `start` or `end`.

@@ -4,7 +4,6 @@ use axum::body::Body;
 use axum::http::Request;
 use clew_querier::QuerierConfig;
 use serde_json::{Value, json};
-use tower::ServiceExt;
 
 use crate::cluster::TestCluster;
 use crate::spans::{SECOND, child, root};
@@ -83,11 +82,8 @@ async fn a_search_comes_as_events_for_browsers() {
 
 async fn diff(cluster: &TestCluster, method: &str, body: Value) -> (u16, String) {
     let request = Request::builder().method(method).uri("/api/v2/traces/diff");
-    let request = request.body(Body::from(body.to_string())).unwrap();
-    let response = cluster.querier.router().oneshot(request).await.unwrap();
-    let status = response.status().as_u16();
-    let body = axum::body::to_bytes(response.into_body(), 1 << 20).await.unwrap();
-    (status, String::from_utf8(body.to_vec()).unwrap())
+    let response = cluster.send(request.body(Body::from(body.to_string())).unwrap()).await;
+    (response.status.as_u16(), response.text().to_owned())
 }
 
 #[tokio::test]
