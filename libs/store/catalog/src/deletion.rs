@@ -6,6 +6,7 @@ use clew_model::{TenantId, TraceId, UnixNanos};
 
 use crate::erasure::Erasure;
 use crate::ids::{DeletionId, RequestId};
+use crate::object::ObjectMeta;
 
 /// Maximum number of traces that one deletion names.
 pub const DELETION_TRACES_MAX: usize = 100_000;
@@ -67,6 +68,11 @@ impl Deletion {
     /// Whether it still applies to an object of this revision.
     pub fn applies_to(&self, revision: u64) -> bool {
         self.is_in_bucket() && revision < self.id.0
+    }
+
+    /// Whether the object may still have some of its data.
+    pub(crate) fn concerns(&self, object: &ObjectMeta) -> bool {
+        self.applies_to(object.revision) && object.block(&self.tenant).is_some()
     }
 
     /// The IDs of the deleted traces, ascending.

@@ -21,8 +21,7 @@ impl Generation {
 
     /// The time by which all writers have switched to it, plus `margin`.
     pub fn switched_by(&self, margin: Duration) -> UnixNanos {
-        let delay = Generation::SWITCH_MAX.saturating_add(margin).as_nanos();
-        UnixNanos(self.created_at.0.saturating_add(u64::try_from(delay).unwrap_or(u64::MAX)))
+        self.created_at.saturating_add(Generation::SWITCH_MAX.saturating_add(margin))
     }
 }
 

@@ -88,9 +88,8 @@ impl ObjectKey {
     /// # Errors
     /// [`ObjectKeyError`] for any other text, for instance one with missing digits or a `..`.
     pub fn parse(key: &str) -> Result<ObjectKey, ObjectKeyError> {
-        parse_flush(key)
-            .map(ObjectKey::Flush)
-            .or_else(|| parse_compacted(key).map(ObjectKey::Compacted))
+        parse_parts(key)
+            .filter(|parsed| parsed.shard().0 < SHARDS_MAX && parsed.to_string() == key)
             .ok_or_else(|| ObjectKeyError { key: key.chars().take(128).collect() })
     }
 
@@ -112,10 +111,7 @@ impl ObjectKey {
 
     /// The incarnation of the log that the object was flushed from; `None` for a compacted one.
     pub fn incarnation(&self) -> Option<Incarnation> {
-        match self {
-            ObjectKey::Flush(flush) => Some(flush.incarnation),
-            ObjectKey::Compacted(_) => None,
-        }
+        self.flushed().map(|(incarnation, _)| incarnation)
     }
 
     /// The incarnation and the last entry of the log that the object was flushed from; `None` for a
@@ -128,53 +124,20 @@ impl ObjectKey {
     }
 }
 
-fn parse_flush(key: &str) -> Option<FlushKey> {
-    let rest = key.strip_prefix(FLUSH_PREFIX)?.strip_suffix(SUFFIX)?;
-    let mut parts = rest.split('/');
-    let (shard, incarnation, name) = (parts.next()?, parts.next()?, parts.next()?);
-    if parts.next().is_some() {
-        return None;
+/// Also accepts other spellings of the numbers.
+fn parse_parts(key: &str) -> Option<ObjectKey> {
+    let (rest, random) = key.strip_suffix(SUFFIX)?.split_once('-')?;
+    let random = u64::from_str_radix(random, 16).ok()?;
+    if let Some(rest) = rest.strip_prefix(COMPACTED_PREFIX) {
+        let (shard, job) = rest.split_once('/')?;
+        let (shard, job) = (ShardId(shard.parse().ok()?), JobId(job.parse().ok()?));
+        return Some(ObjectKey::compacted(shard, job, random));
     }
-    let (through, random) = name.split_once('-')?;
-    Some(FlushKey {
-        shard: parse_shard(shard)?,
-        incarnation: Incarnation(parse_canonical_decimal(incarnation)?),
-        through: parse_fixed_width(through, INDEX_DIGITS)?.parse().ok()?,
-        random: parse_random(random)?,
-    })
-}
-
-fn parse_compacted(key: &str) -> Option<CompactedKey> {
-    let rest = key.strip_prefix(COMPACTED_PREFIX)?.strip_suffix(SUFFIX)?;
-    let (shard, name) = rest.split_once('/')?;
-    let (job, random) = name.split_once('-')?;
-    Some(CompactedKey {
-        shard: parse_shard(shard)?,
-        job: JobId(parse_fixed_width(job, INDEX_DIGITS)?.parse().ok()?),
-        random: parse_random(random)?,
-    })
-}
-
-fn parse_shard(digits: &str) -> Option<ShardId> {
-    let shard: u32 = parse_fixed_width(digits, SHARD_DIGITS)?.parse().ok()?;
-    (shard < SHARDS_MAX).then_some(ShardId(shard))
-}
-
-fn parse_random(digits: &str) -> Option<u64> {
-    let lower_hex = |b: u8| b.is_ascii_digit() || (b'a'..=b'f').contains(&b);
-    let is_random = digits.len() == RANDOM_DIGITS && digits.bytes().all(lower_hex);
-    is_random.then(|| u64::from_str_radix(digits, 16).ok()).flatten()
-}
-
-/// Returns `digits` if it has exactly `count` decimal digits.
-fn parse_fixed_width(digits: &str, count: usize) -> Option<&str> {
-    (digits.len() == count && digits.bytes().all(|b| b.is_ascii_digit())).then_some(digits)
-}
-
-/// A decimal number without sign and leading zeros.
-fn parse_canonical_decimal(digits: &str) -> Option<u64> {
-    let number: u64 = parse_fixed_width(digits, digits.len())?.parse().ok()?;
-    (digits == "0" || !digits.starts_with('0')).then_some(number)
+    let (shard, rest) = rest.strip_prefix(FLUSH_PREFIX)?.split_once('/')?;
+    let (incarnation, through) = rest.split_once('/')?;
+    let (shard, incarnation) =
+        (ShardId(shard.parse().ok()?), Incarnation(incarnation.parse().ok()?));
+    Some(ObjectKey::flush(shard, incarnation, through.parse().ok()?, random))
 }
 
 impl std::fmt::Display for ObjectKey {

@@ -10,7 +10,7 @@
 //! from the objects alone.
 //!
 //! Readers get a [`CatalogView`] of their tenants and keep it current with
-//! [`CatalogState::changes_since`]. [`CatalogState::encode`] is the snapshot, and
+//! [`CatalogState::view_delta`]. [`CatalogState::encode`] is the snapshot, and
 //! [`CatalogState::state_hash`] compares replicas.
 //!
 //! Invariants:

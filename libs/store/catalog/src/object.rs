@@ -131,9 +131,7 @@ impl ObjectMeta {
             None => Ok(()),
         }
     }
-}
 
-impl ObjectMeta {
     /// How many spans its blocks hold.
     pub fn spans(&self) -> u64 {
         self.tenants.iter().fold(0, |sum, block| sum.saturating_add(block.spans))

@@ -189,7 +189,7 @@ pub enum LeaseOutcome {
     Taken,
 }
 
-/// Why a command changed nothing, forevery kind of command.
+/// Why a command changed nothing, for every kind of command.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum CommandError {
     /// A command of a later release, or of a later version.
@@ -244,6 +244,14 @@ pub enum CommandError {
 }
 
 impl CommandError {
+    pub(crate) fn invalid(reason: impl ToString) -> CommandError {
+        CommandError::Invalid { reason: reason.to_string() }
+    }
+
+    pub(crate) fn full(what: &str, limit: usize) -> CommandError {
+        CommandError::Full { what: what.to_owned(), limit: limit as u64 }
+    }
+
     /// The category of the error, which decides whether to retry.
     pub fn kind(&self) -> ErrorKind {
         match self {

@@ -34,6 +34,7 @@ use std::sync::Arc;
 use clew_model::{UnixNanos, inject_bug};
 use clew_ring::{MapGeneration, ShardId};
 
+use self::listing::producing_job;
 pub use self::listing::{BucketListing, DiscoveredObject, LogRange};
 use self::merges::{MergeResolution, is_merged};
 pub use self::report::{RestoreReport, ShardRestoreReport};
@@ -113,7 +114,7 @@ pub fn restore(
     restorer.remove_replaced(&resolution, &logs, &mut report);
     restorer.adopt_objects(&resolution, &logs, &mut report);
     restorer.open_shard_logs(&logs, &mut report);
-    restorer.finish(report)
+    Ok(restorer.finish(report))
 }
 
 /// The initial state for a rebuild without a backup.
@@ -145,8 +146,7 @@ fn initial_state(
 }
 
 fn generation(number: u64, count: u32, at: UnixNanos) -> Result<Generation, CommandError> {
-    let map = MapGeneration::uniform(number, count)
-        .map_err(|error| CommandError::Invalid { reason: error.to_string() })?;
+    let map = MapGeneration::uniform(number, count).map_err(CommandError::invalid)?;
     Ok(Generation { map: Arc::new(map), created_at: at })
 }
 
@@ -179,11 +179,8 @@ impl<'a> CatalogRestorer<'a> {
     /// Moves all counters past every ID that the lost catalog may have issued.
     fn skip_issued_ids(&mut self) {
         let state = &mut self.state;
-        let job = |key: &ObjectKey| match key {
-            ObjectKey::Compacted(key) => key.job.0,
-            ObjectKey::Flush(_) => 0,
-        };
-        let jobs = self.listing.present.iter().map(job).max().unwrap_or(0);
+        let jobs =
+            self.listing.present.iter().filter_map(producing_job).max().map_or(0, |job| job.0);
         // A catalog refuses to back itself up while the bucket has a backup of a later revision.
         let known = state.revision.max(jobs).max(self.listing.newest_backup);
         let evidence = self.listing.evidence.iter().map(|object| object.key.revision);
@@ -273,17 +270,15 @@ impl<'a> CatalogRestorer<'a> {
                 report.replaced += 1;
                 continue;
             }
-            let times = |time: fn(&crate::TenantBlock) -> UnixNanos| {
-                object.tenants.iter().map(time).collect::<Vec<_>>()
-            };
+            let times = || object.tenants.iter().map(crate::TenantBlock::times_with_logs);
             self.gaps.push(DataGap {
                 shard: key.shard(),
                 incarnation: key.incarnation().unwrap_or(Incarnation(0)),
                 from: object.from,
                 through: object.through.index,
                 object: Some(key),
-                min_time: times(|b| b.times_with_logs().0).into_iter().min().unwrap_or_default(),
-                max_time: times(|b| b.times_with_logs().1).into_iter().max().unwrap_or_default(),
+                min_time: times().map(|(min, _)| min).min().unwrap_or_default(),
+                max_time: times().map(|(_, max)| max).max().unwrap_or_default(),
                 at: self.at,
             });
         }
@@ -373,7 +368,7 @@ impl<'a> CatalogRestorer<'a> {
         }
     }
 
-    fn finish(mut self, mut report: RestoreReport) -> Result<RestoredCatalog, CommandError> {
+    fn finish(mut self, mut report: RestoreReport) -> RestoredCatalog {
         let state = &mut self.state;
         let seen = self.listing.present.iter().filter_map(ObjectKey::incarnation);
         let open = state.shards.values().map(|log| log.incarnation);
@@ -390,6 +385,6 @@ impl<'a> CatalogRestorer<'a> {
         state.topology_revision = state.revision;
         report.revision = state.revision;
         report.gaps.clone_from(&state.gaps);
-        Ok(RestoredCatalog { state: self.state, report })
+        RestoredCatalog { state: self.state, report }
     }
 }

@@ -54,6 +54,9 @@ pub use sampling::{SAMPLING_BYTES_MAX, SAMPLING_TENANTS_MAX};
 pub use slo_records::SLO_RECORD_BYTES_MAX;
 pub use slos::{SLO_BYTES_MAX, SLO_NAME_BYTES_MAX, SLOS_MAX, TENANT_SLOS_MAX};
 
+/// Maximum length of the name of a worker and of a reason, in bytes.
+const TEXT_BYTES_MAX: usize = 512;
+
 /// The blocks of each tenant, by object.
 pub(crate) type TenantObjects = BTreeMap<TenantId, ObjectMap>;
 
@@ -362,32 +365,6 @@ impl CatalogState {
         self.objects.values()
     }
 
-    /// The flushed objects that hold exactly the entries in (`after`, `through`] of a shard's log,
-    /// in order; `None` if either is not the border of a flush, or an object between was compacted.
-    pub fn flushes(
-        &self,
-        shard: ShardId,
-        incarnation: Incarnation,
-        after: u64,
-        through: u64,
-    ) -> Option<Vec<Arc<ObjectMeta>>> {
-        if after >= through {
-            return (after == through).then(Vec::new);
-        }
-        let first = ObjectKey::flush(shard, incarnation, after.checked_add(1)?, 0);
-        let last = ObjectKey::flush(shard, incarnation, through, u64::MAX);
-        let mut border = after;
-        let mut objects = Vec::new();
-        for object in self.objects.between(first, last) {
-            if object.from != border {
-                return None;
-            }
-            border = object.through.index;
-            objects.push(Arc::clone(object));
-        }
-        (border == through).then_some(objects)
-    }
-
     /// The objects with spans of `shard` whose latest flush was registered at a time that
     /// `is_recent`, oldest first; at most the latest `max`. These are flushes of the logs up to
     /// `incarnation`, and objects that they were merged into.
@@ -410,6 +387,14 @@ impl CatalogState {
         let mut objects: Vec<_> = flushed.chain(compacted).cloned().collect();
         objects.sort_by_key(|object| (object.data_at, object.key));
         objects.split_off(objects.len().saturating_sub(max))
+    }
+
+    /// The objects in which queries read a block of the tenant.
+    pub(crate) fn tenant_objects(
+        &self,
+        tenant: &TenantId,
+    ) -> impl Iterator<Item = &Arc<ObjectMeta>> {
+        self.by_tenant.get(tenant).into_iter().flat_map(ObjectMap::values)
     }
 
     /// Dead objects, by key.
@@ -527,4 +512,11 @@ impl CatalogState {
     fn record_change(&mut self, kind: ChangeKind) {
         self.changes.push(CatalogChange { revision: self.revision, kind });
     }
+}
+
+fn truncate_text(mut text: String) -> String {
+    while text.len() > TEXT_BYTES_MAX {
+        text.pop();
+    }
+    text
 }

@@ -1,23 +1,22 @@
-//! What a query needs of the catalog, at one revision, and how a reader keeps it up to date.
+//! What a query needs of the catalog, at one revision.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use clew_model::{TenantId, TraceId, UnixNanos};
-use clew_ring::{NodeId, ShardId, ShardMap};
+use clew_ring::{ShardId, ShardMap};
 
-use crate::changes::{CatalogChange, ChangeKind};
 use crate::deletion::Deletion;
-use crate::evidence::{EvidenceIndex, EvidenceObject};
+use crate::evidence::EvidenceIndex;
 use crate::gap::DataGap;
 use crate::generation::{Generation, build_shard_map};
-use crate::ids::{ClusterId, DeletionId, ReplicaId};
+use crate::ids::{ClusterId, DeletionId};
 use crate::key::ObjectKey;
 use crate::member::{NodeInfo, ReplicaInfo};
 use crate::object::{ObjectMeta, QuarantinedBlock, TenantBlock};
 use crate::object_map::ObjectMap;
 use crate::shard::ShardView;
-use crate::state::{CatalogState, TenantObjects, index_object, remove_block};
+use crate::state::{CatalogState, TenantObjects, index_object};
 
 /// Everything a query of some tenants needs of the catalog, at one revision.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -240,47 +239,6 @@ impl CatalogView {
         self.objects.keys()
     }
 
-    /// Applies the result of [`CatalogState::changes_since`] for the revision of this view, when
-    /// the catalog was at `revision`. Changes up to the revision of the view are skipped.
-    pub fn advance(&mut self, revision: u64, changes: &[CatalogChange]) {
-        let seen = self.revision;
-        for change in changes.iter().filter(|change| change.revision > seen) {
-            match &change.kind {
-                ChangeKind::ObjectAdded(object) => self.add_object(object),
-                ChangeKind::BlockQuarantined(quarantine) => self.quarantine(quarantine),
-                ChangeKind::QuarantineLifted { object, tenant } => {
-                    self.quarantined.remove(&(tenant.clone(), object.key));
-                    self.list_object(object);
-                }
-                ChangeKind::ShardOpened(shard) => {
-                    self.shards.insert(shard.shard, shard.clone());
-                }
-                ChangeKind::GenerationAdded(generation) => {
-                    self.generations.push(generation.clone());
-                }
-                ChangeKind::ObjectsReplaced { gone, added } => self.replace_objects(gone, added),
-                ChangeKind::DeletionChanged(deletion) => self.add_deletion(deletion),
-                ChangeKind::GapsChanged(gaps) => self.gaps.clone_from(gaps),
-                ChangeKind::EvidenceAdded(EvidenceObject { key, .. })
-                | ChangeKind::EvidenceRemoved(key) => {
-                    if self.covers(&key.tenant) {
-                        self.evidence.apply(&change.kind);
-                    }
-                }
-            }
-        }
-        self.revision = self.revision.max(revision);
-    }
-
-    fn add_object(&mut self, object: &Arc<ObjectMeta>) {
-        if let Some(shard) = self.shards.get_mut(&object.shard())
-            && Some(shard.incarnation) == object.incarnation()
-        {
-            shard.watermark = object.through;
-        }
-        self.list_object(object);
-    }
-
     /// Lists an object under each of its tenants that the view covers and may read.
     pub(crate) fn list_object(&mut self, object: &Arc<ObjectMeta>) {
         let (scope, quarantined) = (self.scope.as_ref(), &self.quarantined);
@@ -288,48 +246,6 @@ impl CatalogView {
             scope.is_none_or(|scope| scope.contains(tenant))
                 && !quarantined.contains_key(&(tenant.clone(), object.key))
         });
-    }
-
-    fn replace_objects(&mut self, gone: &[ObjectKey], added: &[Arc<ObjectMeta>]) {
-        let old = gone.iter().chain(added.iter().map(|object| &object.key));
-        for key in old {
-            let owner: Vec<TenantId> = self
-                .objects
-                .iter()
-                .filter(|(_, objects)| objects.contains_key(key))
-                .map(|(tenant, _)| tenant.clone())
-                .collect();
-            for tenant in owner {
-                remove_block(&mut self.objects, &tenant, key);
-            }
-        }
-        for object in added {
-            self.list_object(object);
-        }
-        let is_gone = |key: &ObjectKey| gone.contains(key);
-        let lost = |tenant: &TenantId, key: &ObjectKey| {
-            added.iter().any(|object| object.key == *key && object.block(tenant).is_none())
-        };
-        self.quarantined.retain(|(tenant, key), _| !is_gone(key) && !lost(tenant, key));
-    }
-
-    fn add_deletion(&mut self, deletion: &Arc<Deletion>) {
-        if !self.covers(&deletion.tenant) {
-            return;
-        }
-        if deletion.is_in_bucket() {
-            self.deletions.insert(deletion.id, Arc::clone(deletion));
-        } else {
-            self.deletions.remove(&deletion.id);
-        }
-    }
-
-    fn quarantine(&mut self, quarantine: &QuarantinedBlock) {
-        if self.covers(&quarantine.tenant) {
-            let QuarantinedBlock { tenant, object, .. } = quarantine;
-            remove_block(&mut self.objects, tenant, object);
-            self.quarantined.insert((tenant.clone(), *object), quarantine.clone());
-        }
     }
 
     /// The live generations of the shard map.
@@ -343,17 +259,4 @@ fn with_blocks<'a>(
     tenant: TenantId,
 ) -> impl Iterator<Item = (&'a Arc<ObjectMeta>, &'a TenantBlock)> {
     objects.filter_map(move |object| Some((object, object.block(&tenant)?)))
-}
-
-impl ClusterMembers {
-    /// The node that holds the disk of `replica`.
-    pub fn node_for_replica(&self, replica: ReplicaId) -> Option<&NodeInfo> {
-        let node = &self.replicas.iter().find(|info| info.replica == replica)?.node;
-        self.node(node)
-    }
-
-    /// The node of that name.
-    pub fn node(&self, node: &NodeId) -> Option<&NodeInfo> {
-        self.nodes.iter().find(|info| info.node == *node)
-    }
 }

@@ -9,10 +9,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use clew_model::{TenantId, UnixNanos};
+use clew_model::TenantId;
 use clew_ring::ShardId;
 
-use super::options::{CompactionOptions, nanos, saturating_after, saturating_before};
+use super::neighbours::widened_periods;
+use super::options::CompactionOptions;
 use crate::command::DropBlocks;
 use crate::compaction::{CompactionJob, JOB_INPUTS_MAX, JobSpec, TenantJobSpec};
 use crate::deletion::Deletion;
@@ -155,7 +156,6 @@ impl CatalogState {
         object: &ObjectMeta,
         options: &CompactionOptions,
     ) -> CompactionGroup {
-        let window = options.window.max(Duration::from_secs(1));
         let class = match object.tenants.as_slice() {
             _ if object.level == 0 => CompactionClass::Flushed,
             [only] if object.size >= options.own_object_bytes => {
@@ -167,7 +167,7 @@ impl CatalogState {
         CompactionGroup {
             shard: object.shard(),
             level: object.level,
-            window: object.data_at.0 / nanos(window),
+            window: options.window_of(object.data_at),
             class,
         }
     }
@@ -188,10 +188,7 @@ impl CatalogState {
         let sampling: BTreeSet<ShardId> =
             self.sampling_jobs(options, now).map(|job| job.shard).collect();
         let is_due = |object: &&Arc<ObjectMeta>| {
-            let concerns = |deletion: &&Deletion| {
-                deletion.applies_to(object.revision) && object.block(&deletion.tenant).is_some()
-            };
-            due.iter().any(concerns)
+            due.iter().any(|deletion| deletion.concerns(object))
                 || object.dead_bytes() > 0 && now.age(object.data_at) >= options.deletion_delay
                 || !sampling.contains(&object.shard())
                     && self.is_due_for_sampling(object, options, now)
@@ -293,23 +290,17 @@ impl CatalogState {
         let blocks = || inputs.iter().flat_map(|object| &object.tenants);
         let tenants: BTreeSet<&TenantId> = blocks().map(|block| &block.tenant).collect();
         let concerns = |deletion: &&Arc<Deletion>| {
-            deletion.id.0 < job.job.0
-                && inputs.iter().any(|object| {
-                    deletion.applies_to(object.revision) && object.block(&deletion.tenant).is_some()
-                })
+            deletion.id.0 < job.job.0 && inputs.iter().any(|object| deletion.concerns(object))
         };
         let age = self.sampling_age(&inputs, options, now);
         let around = self.neighbour_objects(&inputs, options, age, now);
         let others = around.as_deref().unwrap_or_default();
-        let tenant_spec = |tenant: &&TenantId| {
-            let retention = self.settings(tenant).retention(options.retention).age;
-            TenantJobSpec {
-                tenant: (*tenant).clone(),
-                class: retention.unwrap_or_default(),
-                sampling: self.sampling.get(*tenant).map(|own| own.sampling.clone()),
-                pending: self.pending_objects(tenant, others, options, age),
-                shards: self.count_shards(tenant, options, age, now),
-            }
+        let tenant_spec = |tenant: &&TenantId| TenantJobSpec {
+            tenant: (*tenant).clone(),
+            class: self.retention_class(tenant, options),
+            sampling: self.sampling.get(*tenant).map(|own| own.sampling.clone()),
+            pending: self.pending_objects(tenant, others, options, age),
+            shards: self.count_shards(tenant, options, age, now),
         };
         Some(JobSpec {
             job: job.job,
@@ -342,18 +333,10 @@ impl CatalogState {
         if self.generations.len() != 1 && self.map_guessed {
             return None;
         }
-        let mut reach: BTreeMap<&TenantId, (UnixNanos, UnixNanos)> = BTreeMap::new();
-        for block in inputs.iter().flat_map(|object| &object.tenants).filter(|b| b.splits > 0) {
-            let (low, high) = (
-                saturating_before(block.min_time, options.horizon),
-                saturating_after(block.time_bound(), options.horizon),
-            );
-            let known = reach.entry(&block.tenant).or_insert((low, high));
-            *known = (known.0.min(low), known.1.max(high));
-        }
+        let marked = inputs.iter().flat_map(|object| &object.tenants).filter(|b| b.splits > 0);
         let mut found = BTreeMap::new();
-        for (tenant, (low, high)) in reach {
-            if self.quarantined.keys().any(|(owner, _)| owner == tenant) {
+        for (tenant, (low, high)) in widened_periods(marked, options.horizon) {
+            if self.tenant_has_quarantined_block(tenant) {
                 return None;
             }
             let objects = self.by_tenant.get(tenant).into_iter();
@@ -379,7 +362,6 @@ fn plan_merge(
     options: &CompactionOptions,
     now: impl AgeSource,
 ) -> Option<PlannedJob> {
-    let window = options.window.max(Duration::from_secs(1));
     let levels = options.levels.clamp(1, LEVEL_MAX);
     let plans = groups.iter().filter_map(|(group, objects)| {
         if group.level >= levels {
@@ -387,12 +369,12 @@ fn plan_merge(
         }
         let small = |object: &&&ObjectMeta| object.size <= options.input_bytes_max / 2;
         let small: Vec<&ObjectMeta> = objects.iter().filter(small).copied().collect();
-        let begins = UnixNanos(group.window.saturating_mul(nanos(window)));
+        let begins = options.window_start(group.window);
         // As long as lower levels of the window still produce objects, this level is not complete.
         let lower = groups.keys().any(|other| {
             other.shard == group.shard && other.window == group.window && other.level < group.level
         });
-        let is_closed = now.age(begins) >= window.saturating_add(options.settle) && !lower;
+        let is_closed = options.is_window_closed(group.window, now) && !lower;
         let inputs = first_job_inputs(&small, options);
         let is_enough = inputs.len() >= options.fan_in || is_closed && inputs.len() >= 2;
         let bytes: u64 = small.iter().map(|object| object.size).sum();
@@ -429,5 +411,5 @@ pub(super) fn is_lease_expired(
     options: &CompactionOptions,
     now: impl AgeSource,
 ) -> bool {
-    now.age(saturating_before(job.expires_at, options.lease)) > options.lease
+    now.age(job.expires_at.saturating_sub(options.lease)) > options.lease
 }

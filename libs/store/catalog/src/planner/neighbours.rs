@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use clew_model::{TenantId, UnixNanos};
 
-use super::options::{CompactionOptions, saturating_after, saturating_before};
+use super::options::CompactionOptions;
 use crate::key::ObjectKey;
 use crate::object::{ObjectMeta, TenantBlock};
 use crate::state::CatalogState;
@@ -47,14 +47,17 @@ impl CatalogState {
         let shard = inputs.first()?.shard();
         let oldest = inputs.iter().map(|input| now.age(input.data_at)).max()?;
         let mut candidates = Vec::new();
-        for (tenant, (low, high)) in sampled_periods(inputs, options, age) {
+        let sampled = inputs.iter().flat_map(|input| &input.tenants).filter(|block| {
+            !block.has_only_logs() && options.sampling.reached(&block.tenant, age).is_some()
+        });
+        for (tenant, (low, high)) in widened_periods(sampled, options.horizon) {
             if self.tenant_has_quarantined_block(tenant) {
                 return None;
             }
             // An object only records when its youngest spans arrived. Others may be a window older.
             let last = options.sampling.for_tenant(tenant).last().copied().unwrap_or_default();
             let reach = last.max(DAY).saturating_add(options.window);
-            for object in self.by_tenant.get(tenant).into_iter().flat_map(|o| o.values()) {
+            for object in self.tenant_objects(tenant) {
                 let Some(block) = object.block(tenant) else { continue };
                 if object.is_rollup_only() || inputs.iter().any(|input| input.key == object.key) {
                     continue;
@@ -92,18 +95,15 @@ impl CatalogState {
     }
 }
 
-/// For each tenant whose rules apply at `age`, the time range of its spans, widened by the horizon.
-fn sampled_periods<'a>(
-    inputs: &'a [Arc<ObjectMeta>],
-    options: &CompactionOptions,
-    age: Duration,
+/// For each tenant of the blocks, the time range of its spans, widened by the horizon.
+pub(super) fn widened_periods<'a>(
+    blocks: impl Iterator<Item = &'a TenantBlock>,
+    horizon: Duration,
 ) -> BTreeMap<&'a TenantId, (UnixNanos, UnixNanos)> {
     let mut periods = BTreeMap::new();
-    let blocks =
-        inputs.iter().flat_map(|input| &input.tenants).filter(|block| !block.has_only_logs());
-    for block in blocks.filter(|block| options.sampling.reached(&block.tenant, age).is_some()) {
-        let low = saturating_before(block.min_time, options.horizon);
-        let high = saturating_after(block.time_bound(), options.horizon);
+    for block in blocks {
+        let low = block.min_time.saturating_sub(horizon);
+        let high = block.time_bound().saturating_add(horizon);
         let known = periods.entry(&block.tenant).or_insert((low, high));
         *known = (known.0.min(low), known.1.max(high));
     }

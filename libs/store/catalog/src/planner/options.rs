@@ -6,6 +6,7 @@ use std::time::Duration;
 use clew_model::{TenantId, UnixNanos};
 
 use crate::compaction::Retention;
+use crate::timeline::AgeSource;
 
 /// How compactions are planned.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -40,6 +41,26 @@ pub struct CompactionOptions {
     pub horizon: Duration,
 }
 
+impl CompactionOptions {
+    /// The number of the time window that contains `time`.
+    pub(super) fn window_of(&self, time: UnixNanos) -> u64 {
+        time.0 / nanos(self.window_length())
+    }
+
+    pub(super) fn window_start(&self, window: u64) -> UnixNanos {
+        UnixNanos(window.saturating_mul(nanos(self.window_length())))
+    }
+
+    /// Whether a time window has ended and settled.
+    pub(super) fn is_window_closed(&self, window: u64, now: impl AgeSource) -> bool {
+        now.age(self.window_start(window)) >= self.window_length().saturating_add(self.settle)
+    }
+
+    fn window_length(&self) -> Duration {
+        self.window.max(Duration::from_secs(1))
+    }
+}
+
 /// The ages at which rules remove traces, ascending.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct SamplingAges {
@@ -64,14 +85,6 @@ impl SamplingAges {
     }
 }
 
-pub(super) fn nanos(duration: Duration) -> u64 {
+fn nanos(duration: Duration) -> u64 {
     u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
-}
-
-pub(super) fn saturating_before(time: UnixNanos, by: Duration) -> UnixNanos {
-    UnixNanos(time.0.saturating_sub(nanos(by)))
-}
-
-pub(super) fn saturating_after(time: UnixNanos, by: Duration) -> UnixNanos {
-    UnixNanos(time.0.saturating_add(nanos(by)))
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use clew_model::{LogBlockMeta, TenantId};
 
 use super::neighbours::{BLOCKS_MAX, OBJECTS_MAX};
-use super::options::{CompactionOptions, saturating_after, saturating_before};
+use super::options::CompactionOptions;
 use crate::compaction::{CompactionJob, OrphanCheckSpec};
 use crate::object::{ObjectMeta, ROLLUP_LEVEL, TenantBlock};
 use crate::state::CatalogState;
@@ -68,16 +68,15 @@ impl CatalogState {
         let mut periods = BTreeMap::new();
         for (tenant, logs) in inputs.iter().flat_map(|input| detached_logs(input)) {
             let (low, high) = periods.entry(tenant).or_insert((logs.min_time, logs.max_time));
-            *low = saturating_before(logs.min_time, options.horizon).min(*low);
-            *high = saturating_after(logs.max_time, options.horizon).max(*high);
+            *low = logs.min_time.saturating_sub(options.horizon).min(*low);
+            *high = logs.max_time.saturating_add(options.horizon).max(*high);
         }
         let mut candidates = Vec::new();
         for (tenant, (low, high)) in periods {
             if self.tenant_has_quarantined_block(tenant) {
                 return None;
             }
-            let objects = self.by_tenant.get(tenant).into_iter().flat_map(|own| own.values());
-            for object in objects.filter(|object| !object.is_rollup_only()) {
+            for object in self.tenant_objects(tenant).filter(|object| !object.is_rollup_only()) {
                 let Some(block) = object.block(tenant) else { continue };
                 let distance = first.since(object.data_at).max(object.data_at.since(last));
                 let has_recent_logs = object.shard() == job.shard
@@ -86,11 +85,8 @@ impl CatalogState {
                 let is_far = distance / 2 > options.horizon && !has_recent_logs;
                 let is_near = !is_far || block.min_time <= high && block.time_bound() >= low;
                 if has_recent_logs || is_near && !block.has_only_logs() {
-                    candidates.push((
-                        (is_far, object.shard() != job.shard, distance),
-                        object,
-                        block,
-                    ));
+                    let rank = (is_far, object.shard() != job.shard, distance);
+                    candidates.push((rank, object, block));
                 }
             }
         }

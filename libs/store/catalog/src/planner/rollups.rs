@@ -5,30 +5,17 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 
 use clew_model::TenantId;
 
 use super::compaction::PlannedJob;
 use super::neighbours::OBJECTS_MAX;
-use super::options::{CompactionOptions, nanos};
+use super::options::CompactionOptions;
 use crate::compaction::JOB_INPUTS_MAX;
-use crate::key::ObjectKey;
 use crate::object::{ObjectMeta, ROLLUP_LEVEL, TenantBlock};
 use crate::object_map::ChunkBounds;
 use crate::state::CatalogState;
 use crate::timeline::AgeSource;
-
-/// The objects of a shard whose latest flushes are in the same time window.
-#[derive(Default)]
-struct RollupWindow {
-    /// Objects whose spans have expired.
-    expired: Vec<ObjectKey>,
-    /// Rollup objects from earlier jobs.
-    kept: Vec<ObjectKey>,
-    /// Whether the window has other objects that have not expired, or are unavailable now.
-    has_remaining: bool,
-}
 
 impl CatalogState {
     /// Whether the block of a tenant has outlived its retention.
@@ -84,8 +71,8 @@ impl CatalogState {
         now: impl AgeSource,
     ) -> Option<PlannedJob> {
         options.rollups.filter(|_| self.retention_pause.is_none())?;
-        let window = nanos(options.window.max(Duration::from_secs(1)));
-        let window_of = |object: &Arc<ObjectMeta>| (object.shard(), object.data_at.0 / window);
+        let window_of =
+            |object: &Arc<ObjectMeta>| (object.shard(), options.window_of(object.data_at));
         let is_available = |object: &ObjectMeta| {
             self.is_available(object, options, now) && !self.has_pending_deletion(object)
         };
@@ -93,19 +80,20 @@ impl CatalogState {
         let due = old.filter(|o| self.awaits_rollup_job(o, options, now) && is_available(o));
         // The oldest spans go first, so that a shard whose jobs fail cannot hold up the others for ever.
         let first = window_of(due.min_by_key(|object| (object.data_at, object.key))?);
-        let mut rollup_window = RollupWindow::default();
+        // The expired objects of the window, and the rollup objects from earlier jobs.
+        let (mut inputs, mut kept) = (Vec::new(), Vec::new());
+        // Whether it has others, which have not expired or are unavailable now.
+        let mut has_remaining = false;
         for object in self.objects.in_shard(first.0).filter(|object| window_of(object) == first) {
             let is_available = is_available(object);
             match object.is_rollup_only() {
-                true if is_available => rollup_window.kept.push(object.key),
+                true if is_available => kept.push(object.key),
                 false if is_available && self.awaits_rollup_job(object, options, now) => {
-                    rollup_window.expired.push(object.key);
+                    inputs.push(object.key);
                 }
-                _ => rollup_window.has_remaining = true,
+                _ => has_remaining = true,
             }
         }
-        let RollupWindow { expired, kept, has_remaining } = rollup_window;
-        let mut inputs = expired;
         inputs.truncate(JOB_INPUTS_MAX / 2);
         if !has_remaining || kept.len() >= options.fan_in {
             inputs.extend(kept.into_iter().take(JOB_INPUTS_MAX / 2));
@@ -127,7 +115,7 @@ impl CatalogState {
         }
         let mut found = BTreeMap::new();
         for (tenant, blocks) in own {
-            let objects = self.by_tenant.get(tenant).into_iter().flat_map(|all| all.values());
+            let objects = self.tenant_objects(tenant);
             for object in objects.filter(|it| !it.is_rollup_only() && order(it) > order(last)) {
                 let Some(later) = object.block(tenant).filter(|it| it.spans > 0) else { continue };
                 let may_share_spans = |block: &&TenantBlock| {
@@ -149,8 +137,6 @@ impl CatalogState {
 
     /// Whether a pending deletion applies to the object. The deletion has to run first.
     fn has_pending_deletion(&self, object: &ObjectMeta) -> bool {
-        self.deletions.values().any(|deletion| {
-            deletion.applies_to(object.revision) && object.block(&deletion.tenant).is_some()
-        })
+        self.deletions.values().any(|deletion| deletion.concerns(object))
     }
 }

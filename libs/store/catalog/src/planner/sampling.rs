@@ -5,11 +5,11 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use clew_model::{TenantId, UnixNanos};
+use clew_model::TenantId;
 
 use super::compaction::is_lease_expired;
 use super::neighbours::DAY;
-use super::options::{CompactionOptions, SamplingAges, nanos};
+use super::options::{CompactionOptions, SamplingAges};
 use crate::compaction::CompactionJob;
 use crate::ids::JobId;
 use crate::key::ObjectKey;
@@ -42,7 +42,7 @@ impl CatalogState {
         }
         // Flushes are merged first, as long as others may come. That joins most of the traces that
         // lie in several of them.
-        if object.level == 0 && !is_window_closed(object, options, now) {
+        if object.level == 0 && !options.is_window_closed(options.window_of(object.data_at), now) {
             return false;
         }
         let age = now.age(object.data_at);
@@ -50,11 +50,9 @@ impl CatalogState {
             let step = options.sampling.reached(&block.tenant, age);
             block.spans > 0
                 && step.is_some_and(|step| self.sampled_age(object, &block.tenant) < step)
+                && !self.tenant_has_quarantined_block(&block.tenant)
         };
-        object
-            .tenants
-            .iter()
-            .any(|block| is_due(block) && !self.tenant_has_quarantined_block(&block.tenant))
+        object.tenants.iter().any(is_due)
     }
 
     /// The age for which the tenant's rules were last applied to an object; zero if they never
@@ -67,8 +65,7 @@ impl CatalogState {
 
     /// Whether the tenant has a quarantined block, which may hold fragments of any trace.
     pub(super) fn tenant_has_quarantined_block(&self, tenant: &TenantId) -> bool {
-        let mut damaged = self.quarantined.range((tenant.clone(), ObjectKey::LOWEST)..);
-        damaged.next().is_some_and(|((owner, _), _)| owner == tenant)
+        self.quarantined_keys(tenant).next().is_some()
     }
 
     /// The age of the youngest spans in the inputs of a job, if it may remove traces by age.
@@ -137,7 +134,7 @@ impl CatalogState {
         if options.sampling.reached(tenant, age).is_none() {
             return 0;
         }
-        let objects = self.by_tenant.get(tenant).into_iter().flat_map(|objects| objects.values());
+        let objects = self.tenant_objects(tenant);
         let same_day = objects.filter(|object| now.age(object.data_at).abs_diff(age) <= DAY);
         let shards: BTreeSet<_> = same_day.map(|object| object.shard()).collect();
         u32::try_from(shards.len()).unwrap_or(u32::MAX)
@@ -159,11 +156,4 @@ impl CatalogState {
             shard_items.any(|object| now.age(object.data_at) <= age.saturating_sub(step));
         self.shards.get(&shard).filter(|_| !is_fresh).map(|log| log.watermark.index)
     }
-}
-
-/// Whether the time window in which an object was flushed has ended and settled.
-fn is_window_closed(object: &ObjectMeta, options: &CompactionOptions, now: impl AgeSource) -> bool {
-    let window = options.window.max(Duration::from_secs(1));
-    let begins = UnixNanos(object.data_at.0 / nanos(window) * nanos(window));
-    now.age(begins) >= window.saturating_add(options.settle)
 }

@@ -6,8 +6,7 @@ use std::time::Duration;
 
 use clew_model::{TenantId, inject_bug};
 
-use super::members::limit_error;
-use super::{CatalogState, CompactionJob, DeadObject, FailureCount, remove_block};
+use super::{CatalogState, CompactionJob, DeadObject, FailureCount, remove_block, truncate_text};
 use crate::changes::ChangeKind;
 use crate::command::{
     AbandonJob, BeginJob, CommitJob, ConfirmDeleted, DropBlocks, InputFailure, RenewJob, Unpark,
@@ -24,9 +23,6 @@ const FINISHED_MAX: usize = 1_024;
 /// Maximum number of jobs at a time.
 const JOBS_MAX: usize = 16_384;
 
-/// Maximum length of a worker name and of a failure reason, in bytes.
-const TEXT_BYTES_MAX: usize = 512;
-
 impl CatalogState {
     pub(super) fn begin_job(&mut self, command: BeginJob) -> Result<CommandOutcome, CommandError> {
         let BeginJob { mut inputs, level, worker, request, expires_at } = command;
@@ -36,16 +32,20 @@ impl CatalogState {
         inputs.sort_unstable();
         let unique = inputs.windows(2).all(|pair| pair[0] != pair[1]);
         let Some(shard) = inputs.first().map(ObjectKey::shard) else {
-            return Err(invalid("the job has no inputs"));
+            return Err(CommandError::invalid("the job has no inputs"));
         };
         if !unique || inputs.len() > JOB_INPUTS_MAX {
-            return Err(invalid(format!("a job must have 1 to {JOB_INPUTS_MAX} different inputs")));
+            return Err(CommandError::invalid(format!(
+                "a job must have 1 to {JOB_INPUTS_MAX} different inputs"
+            )));
         }
         if !(1..=LEVEL_MAX).contains(&level) && level != ROLLUP_LEVEL {
-            return Err(invalid(format!("invalid level {level}: use 1 to {LEVEL_MAX}")));
+            return Err(CommandError::invalid(format!(
+                "invalid level {level}: use 1 to {LEVEL_MAX}"
+            )));
         }
         if inputs.iter().any(|key| key.shard() != shard) {
-            return Err(invalid("all inputs must belong to the same shard"));
+            return Err(CommandError::invalid("all inputs must belong to the same shard"));
         }
         let conflict = Ok(CommandOutcome::Job(JobOutcome::Superseded));
         if inputs.iter().any(|key| !self.objects.contains_key(key) || self.is_parked(key)) {
@@ -59,14 +59,14 @@ impl CatalogState {
             return conflict;
         }
         if self.jobs.len() >= JOBS_MAX {
-            return Err(limit_error("compaction jobs", JOBS_MAX as u64));
+            return Err(CommandError::full("compaction jobs", JOBS_MAX));
         }
         for job in holders {
             self.expire_job(job);
         }
         let job = JobId(self.revision);
         self.busy.extend(inputs.iter().map(|key| (*key, job)));
-        let worker = truncate_reason(worker);
+        let worker = truncate_text(worker);
         self.jobs
             .insert(job, CompactionJob { job, worker, request, shard, level, inputs, expires_at });
         Ok(CommandOutcome::Job(JobOutcome::Begun { job }))
@@ -107,7 +107,7 @@ impl CatalogState {
         let before = self.failures.get(&key).map_or(0, |failures| failures.count);
         let count = before.saturating_add(count).min(FAILURE_COUNT_MAX);
         self.failures
-            .insert(key, FailureCount { count, reason: truncate_reason(reason), at: self.now });
+            .insert(key, FailureCount { count, reason: truncate_text(reason), at: self.now });
     }
 
     pub(super) fn renew_job(&mut self, command: &RenewJob) -> CommandOutcome {
@@ -161,7 +161,7 @@ impl CatalogState {
             } else if let Some(object) = self.objects.get(&key).cloned() {
                 let mut clean = ObjectMeta { revision: id.0, ..ObjectMeta::clone(&object) };
                 clean.record_orphan_check(orphan_check);
-                added.push(self.replace_object(clean));
+                added.push(self.insert_object(clean));
                 self.record_sampled(key, sampled);
             }
         }
@@ -218,19 +218,22 @@ impl CatalogState {
     ) -> Result<(), CommandError> {
         let mut keys = BTreeSet::new();
         for object in outputs {
-            object.validate().map_err(|error| invalid(error.to_string()))?;
+            object.validate().map_err(CommandError::invalid)?;
             let ObjectKey::Compacted(key) = object.key else {
-                return Err(invalid("a compaction cannot register a flush"));
+                return Err(CommandError::invalid("a compaction cannot register a flush"));
             };
             if key.job != job.job || key.shard != job.shard || object.level != job.level {
-                return Err(invalid(format!("the object belongs to another job: {}", object.key)));
+                return Err(CommandError::invalid(format!(
+                    "the object belongs to another job: {}",
+                    object.key
+                )));
             }
             if !keys.insert(object.key) || object.tenants.is_empty() {
-                return Err(invalid("an object is listed twice or is empty"));
+                return Err(CommandError::invalid("an object is listed twice or is empty"));
             }
         }
         if !kept.iter().all(|key| job.inputs.contains(key)) {
-            return Err(invalid("an object to keep is not an input of the job"));
+            return Err(CommandError::invalid("an object to keep is not an input of the job"));
         }
         let spans = |keys: &mut dyn Iterator<Item = u64>| keys.fold(0, u64::saturating_add);
         let made = spans(&mut outputs.iter().map(ObjectMeta::spans));
@@ -239,7 +242,7 @@ impl CatalogState {
         // If the inputs have lost blocks in the meantime, the job fails for another reason.
         let whole = job.inputs.iter().all(|key| self.objects.contains_key(key));
         if whole && made > had && !self.has_recent_removal(job.job.0) {
-            return Err(invalid(format!(
+            return Err(CommandError::invalid(format!(
                 "the outputs have {made} spans, but the inputs only {had}"
             )));
         }
@@ -309,13 +312,8 @@ impl CatalogState {
         rest.tenants.retain(|block| block.tenant != *tenant);
         remove_block(&mut self.by_tenant, tenant, key);
         self.quarantined.remove(&(tenant.clone(), *key));
-        self.replace_object(rest);
+        self.insert_object(rest);
         true
-    }
-
-    /// Replaces the metadata of an object.
-    fn replace_object(&mut self, object: ObjectMeta) -> Arc<ObjectMeta> {
-        self.insert_object(object)
     }
 
     /// Makes an object dead: no query that begins from now on reads it.
@@ -351,15 +349,4 @@ impl CatalogState {
                 .iter()
                 .any(|block| self.quarantined.contains_key(&(block.tenant.clone(), object.key)))
     }
-}
-
-fn invalid(reason: impl Into<String>) -> CommandError {
-    CommandError::Invalid { reason: reason.into() }
-}
-
-fn truncate_reason(mut text: String) -> String {
-    while text.len() > TEXT_BYTES_MAX {
-        text.pop();
-    }
-    text
 }

@@ -6,7 +6,6 @@ use std::sync::Arc;
 use clew_model::TenantId;
 
 use super::CatalogState;
-use super::members::limit_error;
 use crate::changes::ChangeKind;
 use crate::command::{DeleteSeries, DeleteTraces, DeletionCounts, RemoveTenant, SetTenant};
 use crate::deletion::{
@@ -97,13 +96,9 @@ impl CatalogState {
         if let Some(record) = self.find_deletion(&request) {
             return Ok(CommandOutcome::Deletion(DeletionOutcome::Accepted { deletion: record }));
         }
-        let accepted = self.add_deletion(
-            tenant.clone(),
-            DeletionScope::Tenant,
-            String::new(),
-            request,
-            |_| false,
-        )?;
+        let scope = DeletionScope::Tenant;
+        let accepted =
+            self.add_deletion(tenant.clone(), scope, String::new(), request, |_| false)?;
         let mut keys: BTreeSet<ObjectKey> =
             self.by_tenant.get(&tenant).into_iter().flat_map(|o| o.keys()).copied().collect();
         keys.extend(self.quarantined_keys(&tenant));
@@ -116,11 +111,8 @@ impl CatalogState {
             self.drop_block(key, &tenant);
         }
         self.record_replaced(keys);
-        self.count_removed(&[DeletionCounts {
-            deletion: DeletionId(self.revision),
-            traces,
-            spans,
-        }]);
+        let deletion = DeletionId(self.revision);
+        self.count_removed(&[DeletionCounts { deletion, traces, spans }]);
         self.settings.remove(&tenant);
         self.limits.remove(&tenant);
         self.slos.retain(|(of, _), _| *of != tenant);
@@ -147,7 +139,7 @@ impl CatalogState {
     ) -> Result<CommandOutcome, CommandError> {
         let pending = self.deletions.values().filter(|record| record.done_at.is_none()).count();
         if pending >= PENDING_MAX {
-            return Err(limit_error("pending deletions", PENDING_MAX as u64));
+            return Err(CommandError::full("pending deletions", PENDING_MAX));
         }
         let id = DeletionId(self.revision);
         let named = match &scope {
@@ -249,7 +241,7 @@ impl CatalogState {
 
     fn is_gone_from_objects(&self, deletion: &Deletion) -> bool {
         let tenant = &deletion.tenant;
-        let readable = self.by_tenant.get(tenant).into_iter().flat_map(|objects| objects.values());
+        let readable = self.tenant_objects(tenant);
         let damaged = self.quarantined_keys(tenant);
         let damaged = damaged.filter_map(|key| self.objects.get(&key));
         // Objects that others still use may contain bytes of a removed tenant.
@@ -265,7 +257,10 @@ impl CatalogState {
             && !self.has_deleted_evidence(deletion)
     }
 
-    fn quarantined_keys(&self, tenant: &TenantId) -> impl Iterator<Item = ObjectKey> + '_ {
+    pub(crate) fn quarantined_keys(
+        &self,
+        tenant: &TenantId,
+    ) -> impl Iterator<Item = ObjectKey> + '_ {
         let tenant = tenant.clone();
         self.quarantined
             .range((tenant.clone(), ObjectKey::LOWEST)..)
@@ -292,7 +287,7 @@ impl CatalogState {
             return Ok(CommandOutcome::TenantSet);
         }
         if self.settings.len() >= SETTINGS_MAX && !self.settings.contains_key(&tenant) {
-            return Err(limit_error("tenants with settings", SETTINGS_MAX as u64));
+            return Err(CommandError::full("tenants with settings", SETTINGS_MAX));
         }
         let before = self.settings.insert(tenant, settings);
         self.record_settings_change(before != Some(settings));

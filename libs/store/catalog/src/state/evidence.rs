@@ -5,7 +5,6 @@ use std::mem::discriminant;
 
 use clew_model::{TenantId, inject_bug};
 
-use super::members::limit_error;
 use super::{CatalogState, ObjectLiveness};
 use crate::changes::ChangeKind;
 use crate::deletion::{Deletion, DeletionScope};
@@ -74,11 +73,11 @@ impl CatalogState {
 
     fn check_room_for_evidence(&self, key: &EvidenceKey) -> Result<(), CommandError> {
         if self.evidence.objects().count() + self.pending_evidence.len() >= OBJECTS_MAX {
-            return Err(limit_error("objects of evidence", OBJECTS_MAX as u64));
+            return Err(CommandError::full("objects of evidence", OBJECTS_MAX));
         }
         if self.pending_evidence_of(&key.tenant).count() >= TENANT_PENDING_MAX {
             let what = "objects of a tenant's evidence that wait to be deleted";
-            return Err(limit_error(what, TENANT_PENDING_MAX as u64));
+            return Err(CommandError::full(what, TENANT_PENDING_MAX));
         }
         let own = self.evidence.tenant(&key.tenant);
         let uploads = self.pending_evidence_of(&key.tenant).filter(|(_, state)| !state.is_dead);

@@ -7,7 +7,6 @@ use std::time::Duration;
 use clew_model::TenantId;
 
 use super::CatalogState;
-use super::members::limit_error;
 use crate::incident::{INCIDENT_BYTES_MAX, IncidentRecord, PutIncident, StoredIncident};
 use crate::outcome::{CommandError, CommandOutcome};
 
@@ -79,8 +78,8 @@ impl CatalogState {
                 .filter(|(key, _)| !is_tenant_full || key.0 == new.tenant)
                 .max_by_key(|(key, stored)| (counts[&key.0], Reverse(stored.revision)))
                 .ok_or_else(|| match is_tenant_full {
-                    true => limit_error("incidents of a tenant", TENANT_INCIDENTS_MAX as u64),
-                    false => limit_error("bytes of incidents", TOTAL_BYTES_MAX as u64),
+                    true => CommandError::full("incidents of a tenant", TENANT_INCIDENTS_MAX),
+                    false => CommandError::full("bytes of incidents", TOTAL_BYTES_MAX),
                 })?;
             counts.entry(&key.0).and_modify(|count| *count -= 1);
             bytes -= stored.record.size();
@@ -95,12 +94,8 @@ impl CatalogState {
         });
     }
 
-    fn incident_age(&self, stored: &StoredIncident) -> Duration {
-        Duration::from_nanos(self.now.0.saturating_sub(stored.written_at.0))
-    }
-
     fn is_incident_expired(&self, stored: &StoredIncident) -> bool {
-        self.incident_age(stored) > RETENTION
+        self.now.since(stored.written_at) > RETENTION
             && !self.is_incident_pinned(&stored.record.tenant, stored.record.id)
     }
 
@@ -117,7 +112,7 @@ impl CatalogState {
     pub fn recent_incidents(&self) -> impl Iterator<Item = &IncidentRecord> {
         self.incidents
             .values()
-            .filter(|stored| stored.record.is_open || self.incident_age(stored) <= RECENT)
+            .filter(|stored| stored.record.is_open || self.now.since(stored.written_at) <= RECENT)
             .map(|stored| &stored.record)
     }
 
@@ -177,13 +172,9 @@ mod tests {
         }
         let IncidentRecord { tenant, name_hashes, .. } = record("a", 1);
         state.revision += 1;
+        let request = RequestId([1; 16]);
         state
-            .delete_series(DeleteSeries {
-                tenant,
-                name_hashes,
-                request: RequestId([1; 16]),
-                keeps_texts: false,
-            })
+            .delete_series(DeleteSeries { tenant, name_hashes, request, keeps_texts: false })
             .unwrap();
         assert!(!put(state, record("a", 1), 1));
         assert_eq!((ids(state, "a"), ids(state, "b")), (vec![2], vec![1]));

@@ -1,9 +1,6 @@
 //! Commands about leases, each of which has one holder at a time.
 
-use clew_model::UnixNanos;
-
 use super::CatalogState;
-use super::members::limit_error;
 use crate::command::AcquireLease;
 use crate::lease::{LEASE_DURATION_MAX, LEASE_NAME_BYTES_MAX, LEASES_MAX, Lease};
 use crate::outcome::{CommandError, CommandOutcome, LeaseOutcome};
@@ -18,8 +15,7 @@ impl CatalogState {
             return Err(CommandError::Invalid { reason: format!("no such duty: {name:.20}") });
         }
         let now = self.now;
-        let nanos = u64::try_from(time.as_nanos()).unwrap_or(u64::MAX);
-        let until = UnixNanos(now.0.saturating_add(nanos));
+        let until = now.saturating_add(time);
         if let Some(lease) = self.leases.get_mut(&name) {
             if lease.holder != node && lease.until > now {
                 return Ok(CommandOutcome::Lease(LeaseOutcome::Taken));
@@ -29,7 +25,7 @@ impl CatalogState {
             return Ok(CommandOutcome::Lease(LeaseOutcome::Held { progress }));
         }
         if self.leases.len() >= LEASES_MAX {
-            return Err(limit_error("duties", LEASES_MAX as u64));
+            return Err(CommandError::full("duties", LEASES_MAX));
         }
         self.leases.insert(name, Lease { holder: node, until, progress });
         Ok(CommandOutcome::Lease(LeaseOutcome::Held { progress }))

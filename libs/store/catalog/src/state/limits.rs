@@ -1,7 +1,6 @@
 //! What every node has to know about a tenant: its limits and its alias.
 
 use super::CatalogState;
-use super::members::limit_error;
 use crate::command::{SetTenantAlias, SetTenantLimits};
 use crate::limits::{LIMITED_TENANTS_MAX, TenantLimits};
 use crate::outcome::{CommandError, CommandOutcome};
@@ -26,7 +25,7 @@ impl CatalogState {
             return Ok(CommandOutcome::TenantSet);
         }
         if self.limits.len() >= LIMITED_TENANTS_MAX && !self.limits.contains_key(&tenant) {
-            return Err(limit_error("tenants with limits", LIMITED_TENANTS_MAX as u64));
+            return Err(CommandError::full("tenants with limits", LIMITED_TENANTS_MAX));
         }
         let before = self.limits.insert(tenant, limits);
         self.record_settings_change(before != Some(limits));

@@ -6,11 +6,10 @@ use std::sync::Arc;
 use clew_model::{TenantId, inject_bug};
 use clew_ring::ShardId;
 
-use super::members::limit_error;
-use super::{CatalogState, TenantObjects};
+use super::{CatalogState, TenantObjects, truncate_text};
 use crate::changes::ChangeKind;
 use crate::command::{CommitFlush, LiftQuarantine, OpenShardLog, QuarantineBlock};
-use crate::ids::{Incarnation, LogPosition};
+use crate::ids::{Incarnation, LogPosition, ReplicaId};
 use crate::key::ObjectKey;
 use crate::object::{ObjectMeta, QuarantinedBlock};
 use crate::outcome::{
@@ -21,9 +20,6 @@ use crate::shard::{ShardLog, ShardView};
 
 /// Maximum number of replicas a log starts with.
 pub(super) const LOG_REPLICAS_MAX: usize = 16;
-
-/// Maximum length of the reason of a quarantine, in bytes.
-const REASON_BYTES_MAX: usize = 512;
 
 impl CatalogState {
     pub(super) fn open_shard_log(
@@ -43,19 +39,10 @@ impl CatalogState {
         if current != replaces {
             return Ok(CommandOutcome::Open(OpenLogOutcome::Conflict { current }));
         }
-        let unique: BTreeSet<_> = replicas.iter().collect();
-        if replicas.is_empty() || replicas.len() > LOG_REPLICAS_MAX || unique.len() < replicas.len()
-        {
-            let reason = format!("a log needs 1 to {LOG_REPLICAS_MAX} different replicas");
-            return Err(CommandError::Invalid { reason });
-        }
-        if let Some(&replica) = replicas.iter().find(|id| !self.replica_disks.contains_key(id)) {
-            return Err(CommandError::UnknownReplica { replica });
-        }
-        self.last_incarnation = self
-            .last_incarnation
-            .checked_add(1)
-            .ok_or_else(|| limit_error("incarnations", u64::MAX))?;
+        self.check_replicas(&replicas)?;
+        let next = self.last_incarnation.checked_add(1);
+        self.last_incarnation =
+            next.ok_or_else(|| CommandError::full("incarnations", usize::MAX))?;
         let incarnation = Incarnation(self.last_incarnation);
         let log = ShardLog {
             incarnation,
@@ -76,12 +63,25 @@ impl CatalogState {
         Ok(CommandOutcome::Open(OpenLogOutcome::Opened { incarnation }))
     }
 
+    /// Refuses replicas on which no log can be.
+    pub(super) fn check_replicas(&self, replicas: &[ReplicaId]) -> Result<(), CommandError> {
+        let unique = BTreeSet::from_iter(replicas).len();
+        if !(1..=LOG_REPLICAS_MAX).contains(&unique) || unique < replicas.len() {
+            let reason = format!("a log needs 1 to {LOG_REPLICAS_MAX} different replicas");
+            return Err(CommandError::Invalid { reason });
+        }
+        match replicas.iter().find(|id| !self.replica_disks.contains_key(id)) {
+            Some(&replica) => Err(CommandError::UnknownReplica { replica }),
+            None => Ok(()),
+        }
+    }
+
     pub(super) fn commit_flush(
         &mut self,
         command: CommitFlush,
     ) -> Result<CommandOutcome, CommandError> {
         let CommitFlush { mut object } = command;
-        object.validate().map_err(|error| CommandError::Invalid { reason: error.to_string() })?;
+        object.validate().map_err(CommandError::invalid)?;
         let outcome = self.check_flush(&object)?;
         if outcome == FlushOutcome::Applied {
             if let Some(log) = self.shards.get_mut(&object.shard()) {
@@ -106,9 +106,7 @@ impl CatalogState {
             return Ok(FlushOutcome::AlreadyApplied);
         }
         let Some(incarnation) = object.incarnation() else {
-            return Err(CommandError::Invalid {
-                reason: "this is not the key of a flush".to_owned(),
-            });
+            return Err(CommandError::invalid("this is not the key of a flush"));
         };
         let Some(log) = self.shards.get(&object.shard()) else {
             return Ok(FlushOutcome::UnknownShard);
@@ -155,7 +153,7 @@ impl CatalogState {
         &mut self,
         command: QuarantineBlock,
     ) -> Result<CommandOutcome, CommandError> {
-        let QuarantineBlock { object: key, tenant, mut reason } = command;
+        let QuarantineBlock { object: key, tenant, reason } = command;
         let Some(block) = self.objects.get(&key).and_then(|object| object.block(&tenant)) else {
             return Ok(CommandOutcome::Quarantine(QuarantineOutcome::UnknownBlock));
         };
@@ -164,10 +162,7 @@ impl CatalogState {
         if self.quarantined.contains_key(&block_key) {
             return Ok(CommandOutcome::Quarantine(QuarantineOutcome::AlreadyQuarantined));
         }
-        while reason.len() > REASON_BYTES_MAX {
-            reason.pop();
-        }
-        let at = self.now;
+        let (reason, at) = (truncate_text(reason), self.now);
         let quarantine = QuarantinedBlock { object: key, tenant, reason, at, min_time, max_time };
         remove_block(&mut self.by_tenant, &quarantine.tenant, &key);
         self.quarantined.insert(block_key, quarantine.clone());

@@ -39,8 +39,7 @@ impl CatalogState {
                 ClusterOutcome::Different { cluster }
             }));
         }
-        let map = MapGeneration::uniform(1, command.shard_count)
-            .map_err(|error| CommandError::Invalid { reason: error.to_string() })?;
+        let map = MapGeneration::uniform(1, command.shard_count).map_err(CommandError::invalid)?;
         let generation = Generation { map: Arc::new(map), created_at: self.now };
         self.cluster = Some(command.cluster);
         self.incarnation = 1;
@@ -70,7 +69,7 @@ impl CatalogState {
         if !self.nodes.contains_key(&node) {
             self.evict_stateless_node();
             if self.nodes.len() >= NODES_MAX {
-                return Err(limit_error("nodes", NODES_MAX as u64));
+                return Err(CommandError::full("nodes", NODES_MAX));
             }
         }
         let known = self.nodes.get(&node);
@@ -129,11 +128,11 @@ impl CatalogState {
             return Ok(CommandOutcome::Replica(replica));
         }
         if self.replicas.len() >= REPLICAS_MAX {
-            return Err(limit_error("replicas", REPLICAS_MAX as u64));
+            return Err(CommandError::full("replicas", REPLICAS_MAX));
         }
         let last = self.replica_disks.last_key_value().map_or(0, |(replica, _)| replica.0);
         let next = last.max(self.replica_floor).checked_add(1);
-        let next = next.ok_or_else(|| limit_error("replicas", u64::MAX))?;
+        let next = next.ok_or_else(|| CommandError::full("replicas", usize::MAX))?;
         let replica = holds.unwrap_or(ReplicaId(next));
         self.replica_disks.insert(replica, disk);
         self.attach(&node, replica);
@@ -155,8 +154,4 @@ impl CatalogState {
         node.state = command.state;
         Ok(CommandOutcome::NodeStateSet)
     }
-}
-
-pub(super) fn limit_error(what: &str, limit: u64) -> CommandError {
-    CommandError::Full { what: what.to_owned(), limit }
 }

@@ -3,7 +3,6 @@
 use clew_model::TenantId;
 
 use super::CatalogState;
-use super::members::limit_error;
 use crate::mute::SetMute;
 use crate::outcome::{CommandError, CommandOutcome};
 
@@ -33,7 +32,7 @@ impl CatalogState {
             (others.count(), "mute rules", MUTES_MAX),
         ] {
             if count >= limit {
-                return Err(limit_error(what, limit as u64));
+                return Err(CommandError::full(what, limit));
             }
         }
         self.record_settings_change(self.mutes.get(&key) != Some(&mute));

@@ -1,17 +1,15 @@
 //! Commands about where shards are: their replicas, their leaders, and new map generations.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use clew_ring::MapGeneration;
 
 use super::CatalogState;
 use super::logs::LOG_REPLICAS_MAX;
-use super::members::limit_error;
 use crate::changes::ChangeKind;
 use crate::command::{AddGeneration, PlaceShard, ReportLeadership};
 use crate::generation::Generation;
-use crate::ids::{LogPosition, ReplicaId};
+use crate::ids::LogPosition;
 use crate::outcome::{
     CommandError, CommandOutcome, GenerationOutcome, LeadershipOutcome, PlacementOutcome,
 };
@@ -53,14 +51,7 @@ impl CatalogState {
         command: PlaceShard,
     ) -> Result<CommandOutcome, CommandError> {
         let PlaceShard { shard, incarnation, from, to } = command;
-        let unique: BTreeSet<&ReplicaId> = to.iter().collect();
-        if to.is_empty() || to.len() > LOG_REPLICAS_MAX || unique.len() < to.len() {
-            let reason = format!("a log needs 1 to {LOG_REPLICAS_MAX} different replicas");
-            return Err(CommandError::Invalid { reason });
-        }
-        if let Some(&replica) = to.iter().find(|id| !self.replica_disks.contains_key(id)) {
-            return Err(CommandError::UnknownReplica { replica });
-        }
+        self.check_replicas(&to)?;
         let log = self.shards.get_mut(&shard).filter(|log| log.incarnation == incarnation);
         let Some(log) = log else { return Ok(CommandOutcome::Place(PlacementOutcome::Closed)) };
         if log.placed == to {
@@ -87,19 +78,18 @@ impl CatalogState {
             }
             return Ok(CommandOutcome::Generation(GenerationOutcome::Conflict { newest }));
         }
-        let invalid = |reason: String| CommandError::Invalid { reason };
         if count < shards {
-            return Err(invalid(format!(
-                "there are already {shards} shards, and the number can only grow"
-            )));
+            let reason = format!("there are already {shards} shards, and the number can only grow");
+            return Err(CommandError::Invalid { reason });
         }
         if self.generations.len() >= GENERATIONS_MAX {
-            return Err(limit_error("map generations", GENERATIONS_MAX as u64));
+            return Err(CommandError::full("map generations", GENERATIONS_MAX));
         }
-        let generation =
-            newest.checked_add(1).ok_or_else(|| limit_error("map generations", u64::MAX))?;
+        let generation = newest
+            .checked_add(1)
+            .ok_or_else(|| CommandError::full("map generations", usize::MAX))?;
         let map = MapGeneration::uniform(generation, command.shard_count)
-            .map_err(|error| invalid(error.to_string()))?;
+            .map_err(CommandError::invalid)?;
         let added = Generation { map: Arc::new(map), created_at: self.now };
         self.record_change(ChangeKind::GenerationAdded(added.clone()));
         self.generations.push(added);

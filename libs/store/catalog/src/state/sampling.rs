@@ -44,8 +44,7 @@ impl CatalogState {
             return invalid(format!("the rules must have {AGES_MAX} ages or less, ascending"));
         }
         if !self.sampling.contains_key(&tenant) && self.sampling.len() >= SAMPLING_TENANTS_MAX {
-            let (what, limit) = ("tenants with sampling rules".to_owned(), SAMPLING_TENANTS_MAX);
-            return Err(CommandError::Full { what, limit: limit as u64 });
+            return Err(CommandError::full("tenants with sampling rules", SAMPLING_TENANTS_MAX));
         }
         // Unchanged rules keep their revision, so that older traces are not sampled again.
         if self.sampling.get(&tenant).is_none_or(|own| own.sampling != sampling) {

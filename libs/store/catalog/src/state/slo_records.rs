@@ -3,9 +3,8 @@
 
 use std::time::Duration;
 
-use clew_model::{TenantId, UnixNanos};
+use clew_model::TenantId;
 
-use super::members::limit_error;
 use super::slos::TENANT_SLOS_MAX;
 use super::{CatalogState, SloRecord};
 use crate::command::RecordSlo;
@@ -48,14 +47,13 @@ impl CatalogState {
         if !is_tenant_full && self.slo_records.len() < RECORDS_MAX {
             return Ok(());
         }
-        let age = |at: UnixNanos| Duration::from_nanos(self.now.0.saturating_sub(at.0));
         let unused = self.slo_records.iter().filter(|((of, _), record)| {
-            (!is_tenant_full || of == tenant) && age(record.written_at) >= UNUSED_AFTER
+            (!is_tenant_full || of == tenant) && self.now.since(record.written_at) >= UNUSED_AFTER
         });
         let oldest = unused.min_by_key(|(_, record)| record.written_at).map(|(key, _)| key.clone());
         let oldest = oldest.ok_or_else(|| match is_tenant_full {
-            true => limit_error("SLO records of a tenant", TENANT_SLOS_MAX as u64),
-            false => limit_error("SLO records", RECORDS_MAX as u64),
+            true => CommandError::full("SLO records of a tenant", TENANT_SLOS_MAX),
+            false => CommandError::full("SLO records", RECORDS_MAX),
         })?;
         self.slo_records.remove(&oldest);
         Ok(())

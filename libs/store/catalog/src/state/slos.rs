@@ -3,7 +3,6 @@
 use clew_model::TenantId;
 
 use super::CatalogState;
-use super::members::limit_error;
 use crate::command::SetSlo;
 use crate::outcome::{CommandError, CommandOutcome};
 use crate::setting_version::SettingVersion;
@@ -47,7 +46,7 @@ impl CatalogState {
                 [(own, "SLOs of a tenant", TENANT_SLOS_MAX), (self.slos.len(), "SLOs", SLOS_MAX)]
             {
                 if count >= limit {
-                    return Err(limit_error(what, limit as u64));
+                    return Err(CommandError::full(what, limit));
                 }
             }
         }

@@ -92,7 +92,7 @@ pub(crate) mod pairs {
         number: u32,
         map: &BTreeMap<K, V>,
     ) {
-        super::put(out, number, &Vec::from_iter(map.clone()));
+        map.iter().for_each(|(key, value)| (key.clone(), value.clone()).put(out, number));
     }
 
     pub(crate) fn get<K: WireField + Ord, V: WireField>(

@@ -24,11 +24,6 @@ pub(super) fn get(fields: MessageFields<'_>, number: u32) -> Result<SloRecordMap
     let read = |entry: MessageFields<'_>| {
         Ok(((super::get(entry, 1)?, fixed::get(entry, 2)?), SloRecord::read(entry)?))
     };
-    sorted_map(
-        fields
-            .field(number)
-            .occurrences()
-            .map(|entry| entry.nested(read))
-            .collect::<Result<_>>()?,
-    )
+    let entries = fields.field(number).occurrences().map(|entry| entry.nested(read));
+    sorted_map(entries.collect::<Result<_>>()?)
 }

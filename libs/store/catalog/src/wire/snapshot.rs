@@ -2,24 +2,23 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::Duration;
 
-use clew_model::{TenantId, UnixNanos};
+use clew_model::TenantId;
 use clew_ring::ShardId;
 
-use super::adapters::{entries, packed, sorted_map, unless_default, values};
+use super::adapters::{entries, packed, pairs, sorted_map, unless_default, values};
 use super::{
     MessageFields, MessageWriter, Result, WireField, WireMessage, decode, encode, ensure, get,
     messages, put, slo_record,
 };
 use crate::changes::ChangeLog;
 use crate::command::SetSlo;
-use crate::ids::{LogPosition, ReplicaId, RequestId};
+use crate::ids::ReplicaId;
 use crate::key::ObjectKey;
 use crate::lease::Lease;
 use crate::object::ObjectMeta;
 use crate::object_map::ObjectMap;
-use crate::shard::{ShardLeadership, ShardLog, ShardView};
+use crate::shard::{ShardLog, ShardView};
 use crate::state::{CatalogState, RetentionPause};
 
 const SNAPSHOT_VERSION: u32 = 1;
@@ -49,7 +48,7 @@ messages! {
         23: gaps,
         24: map_guessed,
         25: leases with entries,
-        26: sampled with ages,
+        26: sampled with pairs,
         27: limits with entries,
         28: slos with slos,
         29: sampling with entries,
@@ -65,16 +64,6 @@ messages! {
     }
     RetentionPause { 1: revision, 2: since }
     Lease { 2: holder, 3: until, 4: progress }
-    StoredShardLog {
-        1: view,
-        2: opened_at,
-        3: opened_by,
-        4: moved with packed,
-        5: lead,
-        6: awaits_leader,
-        7: ahead,
-        8: is_flushed,
-    }
 }
 
 impl CatalogState {
@@ -167,47 +156,24 @@ mod tenant_table {
     }
 }
 
-struct StoredShardLog {
-    view: ShardView,
-    opened_at: UnixNanos,
-    opened_by: RequestId,
-    /// The assigned replicas, if they differ from the initial ones.
-    moved: Vec<ReplicaId>,
-    lead: Option<ShardLeadership>,
-    awaits_leader: bool,
-    ahead: Option<LogPosition>,
-    is_flushed: bool,
-}
-
-/// A [`StoredShardLog`] for each shard.
+/// A message for each shard. Field 4 has the assigned replicas, if they differ from the initial ones.
 mod logs {
     use super::*;
 
     pub(super) fn put(out: &mut MessageWriter, number: u32, logs: &BTreeMap<ShardId, ShardLog>) {
         for (shard, log) in logs {
-            let view = ShardView::new(*shard, log);
-            let ShardLog {
-                opened_at,
-                opened_by,
-                placed,
-                lead,
-                awaits_leader,
-                ahead,
-                is_flushed,
-                ..
-            } = log.clone();
-            let moved = if placed == log.replicas { Vec::new() } else { placed };
-            StoredShardLog {
-                view,
-                opened_at,
-                opened_by,
-                moved,
-                lead,
-                awaits_leader,
-                ahead,
-                is_flushed,
-            }
-            .put(out, number);
+            out.nested(number, |out| {
+                super::put(out, 1, &ShardView::new(*shard, log));
+                super::put(out, 2, &log.opened_at);
+                super::put(out, 3, &log.opened_by);
+                if log.placed != log.replicas {
+                    packed::put(out, 4, &log.placed);
+                }
+                super::put(out, 5, &log.lead);
+                super::put(out, 6, &log.awaits_leader);
+                super::put(out, 7, &log.ahead);
+                super::put(out, 8, &log.is_flushed);
+            });
         }
     }
 
@@ -215,51 +181,27 @@ mod logs {
         fields: MessageFields<'_>,
         number: u32,
     ) -> Result<BTreeMap<ShardId, ShardLog>> {
-        let log = |StoredShardLog {
-                       view,
-                       opened_at,
-                       opened_by,
-                       moved,
-                       lead,
-                       awaits_leader,
-                       ahead,
-                       is_flushed,
-                   }| {
-            let ShardView { shard, incarnation, watermark, replicas } = view;
-            let placed = if moved.is_empty() { replicas.clone() } else { moved };
-            let log = ShardLog {
-                incarnation,
-                watermark,
-                replicas,
-                opened_at,
-                opened_by,
-                placed,
-                lead,
-                awaits_leader,
-                ahead,
-                is_flushed,
-            };
-            (shard, log)
+        let logs = fields.field(number).occurrences().map(|log| log.nested(read));
+        sorted_map(logs.collect::<Result<_>>()?)
+    }
+
+    fn read(fields: MessageFields<'_>) -> Result<(ShardId, ShardLog)> {
+        let ShardView { shard, incarnation, watermark, replicas } = super::get(fields, 1)?;
+        let (opened_at, opened_by) = (super::get(fields, 2)?, super::get(fields, 3)?);
+        let moved: Vec<ReplicaId> = packed::get(fields, 4)?;
+        let log = ShardLog {
+            incarnation,
+            watermark,
+            opened_at,
+            opened_by,
+            placed: if moved.is_empty() { replicas.clone() } else { moved },
+            replicas,
+            lead: super::get(fields, 5)?,
+            awaits_leader: super::get(fields, 6)?,
+            ahead: super::get(fields, 7)?,
+            is_flushed: super::get(fields, 8)?,
         };
-        sorted_map(
-            super::get::<Vec<StoredShardLog>>(fields, number)?.into_iter().map(log).collect(),
-        )
-    }
-}
-
-/// Pairs of an object and the age for which it was sampled.
-mod ages {
-    use super::*;
-
-    pub(super) fn put(out: &mut MessageWriter, number: u32, ages: &BTreeMap<ObjectKey, Duration>) {
-        ages.iter().for_each(|(key, age)| (*key, *age).put(out, number));
-    }
-
-    pub(super) fn get(
-        fields: MessageFields<'_>,
-        number: u32,
-    ) -> Result<BTreeMap<ObjectKey, Duration>> {
-        sorted_map(super::get(fields, number)?)
+        Ok((shard, log))
     }
 }
 

@@ -9,28 +9,15 @@ use clew_model::{TenantId, TraceId, UnixNanos};
 use clew_test_features::sampled_cases;
 use proptest::prelude::*;
 
-const TENANTS: [&str; 3] = ["anvil", "bellows", "crucible"];
-const SECOND: u64 = 1_000_000_000;
+use crate::fixtures::*;
 
-fn tenant(at: usize) -> TenantId {
-    TenantId::parse(TENANTS[at % TENANTS.len()]).unwrap()
-}
+const SECOND: u64 = 1_000_000_000;
 
 fn options() -> CompactionOptions {
     CompactionOptions {
-        fan_in: 3,
-        input_bytes_max: 10_000,
-        levels: 2,
-        window: Duration::from_secs(60),
-        settle: Duration::from_secs(5),
-        own_object_bytes: 5_000,
-        retention: Retention { age: Some(Duration::from_secs(400)), bytes: None },
-        rollups: None,
-        sampling: SamplingAges::default(),
-        lease: Duration::from_secs(30),
         deletion_delay: Duration::from_secs(10),
         grace: Duration::from_secs(20),
-        horizon: Duration::from_secs(60),
+        ..expire_after(Duration::from_secs(400))
     }
 }
 
@@ -51,45 +38,10 @@ struct CompactionModel {
     called_dead: BTreeSet<ObjectKey>,
 }
 
-fn catalog_with_open_logs() -> CatalogState {
-    let mut state = CatalogState::new();
-    let node = NodeId::parse("node-0").unwrap();
-    let commands = [
-        CatalogCommand::CreateCluster(CreateCluster {
-            cluster: ClusterId([0; 16]),
-            shard_count: 2,
-        }),
-        CatalogCommand::RegisterNode(RegisterNode {
-            node: node.clone(),
-            addr: "127.0.0.1:9095".to_owned(),
-            zone: String::new(),
-            capacity: 1,
-            roles: RoleSet::ALL,
-            features: FeatureRange::default(),
-        }),
-        CatalogCommand::IssueReplicaId(IssueReplicaId { disk: DiskId([0; 16]), node, holds: None }),
-        open(0),
-        open(1),
-    ];
-    for (command, index) in commands.iter().zip(1..) {
-        state.apply(index, &command.encode(UnixNanos(index)));
-    }
-    state
-}
-
-fn open(shard: u32) -> CatalogCommand {
-    CatalogCommand::OpenShardLog(OpenShardLog {
-        shard: ShardId(shard),
-        replicas: vec![ReplicaId(1)],
-        replaces: None,
-        request: RequestId([u8::try_from(shard).unwrap() + 1; 16]),
-    })
-}
-
 impl CompactionModel {
     fn new() -> CompactionModel {
         CompactionModel {
-            state: catalog_with_open_logs(),
+            state: catalog_with_open_logs(2),
             time: 1_000 * SECOND,
             spans_at: None,
             flushes: 0,
@@ -134,31 +86,20 @@ impl CompactionModel {
         parts: &BTreeSet<TenantFlush>,
     ) -> ObjectMeta {
         let owner: BTreeSet<&TenantId> = parts.iter().map(|(_, tenant)| tenant).collect();
+        let (min_time, max_time) =
+            self.spans_at.map_or((self.time - SECOND, self.time), |at| (at, at));
         let block = |(at, tenant): (u64, &TenantId)| TenantBlock {
-            tenant: tenant.clone(),
             offset: at * 100,
-            length: 100,
-            tail_length: 10,
-            min_time: UnixNanos(self.spans_at.unwrap_or(self.time - SECOND)),
-            max_time: UnixNanos(self.spans_at.unwrap_or(self.time)),
             spans: parts.iter().filter(|(_, other)| other == tenant).count() as u64,
-            traces: 1,
-            splits: 0,
-            ids: None,
-            logs: None,
+            ..block(tenant.clone(), min_time, max_time)
         };
-        let tenants: Vec<TenantBlock> = (0..).zip(owner).map(block).collect();
-        ObjectMeta {
-            key,
-            size: 100 * tenants.len().max(1) as u64,
-            from,
-            through: LogPosition { term: 1, leader: 1, index: from + 1 },
-            level,
-            created_at: UnixNanos(0),
-            data_at: UnixNanos(0),
-            revision: 0,
-            tenants,
-        }
+        ObjectMeta { level, ..object(key, from, (0..).zip(owner).map(block).collect()) }
+    }
+
+    fn begin_command(&self, inputs: Vec<ObjectKey>, level: u32, request: u8) -> BeginJob {
+        let expires_at = UnixNanos(self.time + 30 * SECOND);
+        let (worker, request) = ("w".to_owned(), RequestId([request; 16]));
+        BeginJob { inputs, level, worker, request, expires_at }
     }
 
     fn begin(&mut self, request: u8) {
@@ -166,14 +107,7 @@ impl CompactionModel {
         let Some(PlannedJob { inputs, level }) = self.state.plan_job(&options(), now) else {
             return;
         };
-        let begin = BeginJob {
-            inputs,
-            level,
-            worker: "w".to_owned(),
-            request: RequestId([request; 16]),
-            expires_at: UnixNanos(self.time + 30 * SECOND),
-        };
-        if let JobOutcome::Begun { job } = self.apply(begin) {
+        if let JobOutcome::Begun { job } = self.apply(self.begin_command(inputs, level, request)) {
             let spec = self.state.job_spec(job, &options(), now).unwrap();
             assert_eq!(JobSpec::decode(&spec.encode()).unwrap(), spec);
             // A repeated request gives the job that runs.
@@ -203,14 +137,7 @@ impl CompactionModel {
             false => vec![self.object(key, 0, spec.level, &parts)],
         };
         self.contents.insert(key, parts);
-        let commit = CommitJob {
-            job: spec.job,
-            outputs,
-            kept: vec![],
-            removed: vec![],
-            sampled: Duration::ZERO,
-            orphan_check: None,
-        };
+        let commit = job_commit(spec.job, outputs);
         let live = spec.inputs.iter().all(|input| self.state.object(&input.key).is_some());
         let runs = self.state.jobs().any(|job| job.job == spec.job);
         let outcome = self.apply(commit.clone());
@@ -336,8 +263,8 @@ proptest! {
             model.check();
             for (followed, scope) in [(&mut view, vec![]), (&mut own, vec![tenant(1)])] {
                 let changes = model.state.changes_since(followed.revision).unwrap();
-                let changes = decode_changes(&encode_changes(&changes)).unwrap();
-                followed.advance(model.state.revision(), &changes);
+                prop_assert_eq!(decode_changes(&encode_changes(&changes)).unwrap(), changes);
+                *followed = follow(followed, &model.state, &scope);
                 let fresh = model.state.view(&scope);
                 let blocks = |view: &CatalogView| -> Vec<_> {
                     view.tenants()
@@ -395,15 +322,10 @@ fn merges_wait_for_a_checkpoint_but_not_for_ever() {
         catalog.propose(RaiseFeatureLevel { to: FeatureLevel::OLDEST }, now).unwrap();
         let (name, node) =
             (Lease::ROLLUP_CHECKPOINTS.to_owned(), NodeId::parse("querier").unwrap());
-        catalog
-            .propose(
-                AcquireLease { name, node, time: Duration::from_secs(lease_seconds), progress },
-                now,
-            )
-            .unwrap();
-        catalog
-            .read(|state| state.plan_job(&options(), UnixNanos(now.0 + seconds * SECOND)))
-            .is_some()
+        let time = Duration::from_secs(lease_seconds);
+        catalog.propose(AcquireLease { name, node, time, progress }, now).unwrap();
+        let later = UnixNanos(now.0 + seconds * SECOND);
+        catalog.read(|state| state.plan_job(&options(), later)).is_some()
     };
     assert!(!plans_after(30, 0, 29) && plans_after(30, 0, 31));
     assert!(plans_after(30, model.state.revision(), 0));
@@ -460,15 +382,7 @@ fn a_job_whose_lease_ended_is_fenced_off() {
     model.begin(2);
     assert_eq!(model.jobs.len(), 2);
     assert_ne!(model.jobs[1].job, first.job);
-    let late = CommitJob {
-        job: first.job,
-        outputs: vec![],
-        kept: vec![],
-        removed: vec![],
-        sampled: Duration::ZERO,
-        orphan_check: None,
-    };
-    assert_eq!(model.apply(late), JobOutcome::Superseded);
+    assert_eq!(model.apply(job_commit(first.job, vec![])), JobOutcome::Superseded);
     let orphan = ObjectKey::compacted(first.shard, first.job, 7);
     assert_eq!(model.state.liveness(&orphan), ObjectLiveness::Dead);
     let awaited = ObjectKey::compacted(first.shard, model.jobs[1].job, 7);
@@ -515,14 +429,7 @@ fn an_object_that_keeps_failing_is_parked() {
 fn deleted_traces_are_gone_at_once_and_later_from_the_bucket() {
     let mut model = model_with_flushes(3);
     let (a, b) = (TraceId([1; 16]), TraceId([2; 16]));
-    let delete = DeleteTraces {
-        tenant: tenant(0),
-        ids: vec![b, a, b],
-        query: "{ }".to_owned(),
-        request: RequestId([9; 16]),
-        keeps_texts: false,
-        spared_texts: Vec::new(),
-    };
+    let delete = DeleteTraces { ids: vec![b, a, b], query: "{ }".to_owned(), ..trace_deletion(9) };
     let DeletionOutcome::Accepted { deletion } = model.apply(delete.clone());
     assert_eq!(model.apply(delete), DeletionOutcome::Accepted { deletion });
     let view = model.state.view(&[tenant(0)]);
@@ -549,14 +456,7 @@ fn deleted_traces_are_gone_at_once_and_later_from_the_bucket() {
         vec![object]
     };
     let removed = vec![DeletionCounts { deletion, traces: 2, spans: 5 }];
-    let commit = CommitJob {
-        job: spec.job,
-        outputs,
-        kept: vec![kept],
-        removed,
-        sampled: Duration::ZERO,
-        orphan_check: None,
-    };
+    let commit = CommitJob { kept: vec![kept], removed, ..job_commit(spec.job, outputs) };
     assert_eq!(model.apply(commit), JobOutcome::Committed);
     model.check();
     let record = |model: &CompactionModel| model.state.deletions().next().unwrap().clone();
@@ -632,27 +532,13 @@ fn rollups_replace_expired_spans() {
     let PlannedJob { inputs, level } =
         model.state.plan_job(&options, UnixNanos(model.time)).unwrap();
     assert_eq!((inputs.len(), level), (2, ROLLUP_LEVEL));
-    let begin = BeginJob {
-        inputs,
-        level,
-        worker: "w".to_owned(),
-        request: RequestId([1; 16]),
-        expires_at: UnixNanos(model.time + 30 * SECOND),
-    };
+    let begin = model.begin_command(inputs, level, 1);
     let JobOutcome::Begun { job } = model.apply(begin) else { panic!("the job does not begin") };
     let key = ObjectKey::compacted(ShardId(0), job, 1);
     let parts: BTreeSet<TenantFlush> = (0..2).map(|at| (1, tenant(at))).collect();
     let mut object = model.object(key, 0, level, &parts);
     object.tenants.iter_mut().for_each(|block| (block.spans, block.traces) = (0, 0));
-    let commit = CommitJob {
-        job,
-        outputs: vec![object],
-        kept: vec![],
-        removed: vec![],
-        sampled: Duration::ZERO,
-        orphan_check: None,
-    };
-    assert_eq!(model.apply(commit), JobOutcome::Committed);
+    assert_eq!(model.apply(job_commit(job, vec![object])), JobOutcome::Committed);
     let live: Vec<ObjectKey> = model.state.objects().map(|object| object.key).collect();
     assert_eq!(live, [key]);
     assert_eq!(model.state.plan_job(&options, UnixNanos(model.time + 5_000 * SECOND)), None);
@@ -691,14 +577,7 @@ fn merged_objects_are_sampled_once_for_each_age() {
     let around: Vec<ObjectKey> = spec.around.iter().flatten().map(|object| object.key).collect();
     assert!(around.len() == 2 && around.contains(&later), "{around:?}");
     let kept = vec![merged.key];
-    let commit = CommitJob {
-        job,
-        outputs: vec![],
-        kept,
-        removed: vec![],
-        sampled: spec.age,
-        orphan_check: None,
-    };
+    let commit = CommitJob { kept, sampled: spec.age, ..job_commit(job, vec![]) };
     assert_eq!(model.apply(commit), JobOutcome::Committed);
     // Flushes that are alone in their time windows will not be merged any more.
     for number in 8..10 {
@@ -707,14 +586,7 @@ fn merged_objects_are_sampled_once_for_each_age() {
         let (inputs, worker, request) = (kept.clone(), "w".to_owned(), RequestId([number; 16]));
         let begin = BeginJob { inputs, level: 1, worker, request, expires_at };
         let JobOutcome::Begun { job } = model.apply(begin) else { panic!("it does not begin") };
-        let commit = CommitJob {
-            job,
-            outputs: vec![],
-            kept,
-            removed: vec![],
-            sampled: hours(11),
-            orphan_check: None,
-        };
+        let commit = CommitJob { kept, sampled: hours(11), ..job_commit(job, vec![]) };
         assert_eq!(model.apply(commit), JobOutcome::Committed);
     }
     assert_eq!((plan(&model, 11), plan(&model, 80).is_some()), (None, true));
@@ -741,9 +613,7 @@ fn a_sampling_job_knows_which_other_objects_follow_its_decisions() {
     }
     let keys: Vec<ObjectKey> = model.state.objects().map(|object| object.key).collect();
     let begin = |model: &mut CompactionModel, at: u8| {
-        let (inputs, request) = (vec![keys[usize::from(at)]], RequestId([at + 7; 16]));
-        let (worker, expires_at) = ("w".to_owned(), UnixNanos(model.time + 30 * SECOND));
-        let begin = BeginJob { inputs, level: 1, worker, request, expires_at };
+        let begin = model.begin_command(vec![keys[usize::from(at)]], 1, at + 7);
         let JobOutcome::Begun { job } = model.apply(begin) else { panic!("it does not begin") };
         let spec = model.state.job_spec(job, &options, UnixNanos(model.time)).unwrap();
         assert_eq!(JobSpec::decode(&spec.encode()).unwrap(), spec);
@@ -755,14 +625,7 @@ fn a_sampling_job_knows_which_other_objects_follow_its_decisions() {
     assert_eq!(model.state.plan_job(&options, UnixNanos(model.time)), None, "one job at a time");
     assert_eq!(begin(&mut model, 2).contended, [keys[1]]);
     let (job, kept) = (first.job, vec![keys[1]]);
-    model.apply(CommitJob {
-        job,
-        outputs: vec![],
-        kept,
-        removed: vec![],
-        sampled: first.age,
-        orphan_check: None,
-    });
+    model.apply(CommitJob { kept, sampled: first.age, ..job_commit(job, vec![]) });
     model.flush(0, 1);
     let last = begin(&mut model, 3);
     let pending = last.tenants[0].pending.clone().unwrap();

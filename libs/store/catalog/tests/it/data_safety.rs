@@ -4,7 +4,9 @@
 use std::time::Duration;
 
 use clew_catalog::*;
-use clew_model::{TenantId, TraceId, UnixNanos};
+use clew_model::{TenantId, UnixNanos};
+
+use crate::fixtures::*;
 
 const HOUR: Duration = Duration::from_secs(3_600);
 
@@ -13,33 +15,6 @@ pub(crate) const FLUSHED: UnixNanos = hours(1_000);
 
 const fn hours(count: u64) -> UnixNanos {
     UnixNanos(count * 3_600_000_000_000)
-}
-
-pub(crate) fn tenant() -> TenantId {
-    TenantId::parse("anvil").unwrap()
-}
-
-/// Options under which nothing is ever removed.
-pub(crate) fn keep_all() -> CompactionOptions {
-    CompactionOptions {
-        fan_in: 3,
-        input_bytes_max: 10_000,
-        levels: 2,
-        window: Duration::from_secs(60),
-        settle: Duration::from_secs(5),
-        own_object_bytes: 5_000,
-        retention: Retention::default(),
-        rollups: None,
-        sampling: SamplingAges::default(),
-        lease: Duration::from_secs(30),
-        deletion_delay: Duration::ZERO,
-        grace: Duration::ZERO,
-        horizon: Duration::from_secs(60),
-    }
-}
-
-pub(crate) fn expire_after(age: Duration) -> CompactionOptions {
-    CompactionOptions { retention: Retention { age: Some(age), bytes: None }, ..keep_all() }
 }
 
 fn sample_after(age: Duration) -> CompactionOptions {
@@ -52,69 +27,31 @@ pub(crate) fn apply<R: CatalogRequest>(
     at: UnixNanos,
     request: R,
 ) -> Result<R::Response, CommandError> {
-    let outcome = state.apply(state.revision() + 1, &request.into_command().encode(at));
+    let outcome = apply_at(state, &request.into_command(), at);
     // Whatever matters has to survive a snapshot.
-    let reopened = CatalogState::decode(&state.encode()).unwrap();
+    let reopened = reopened(state);
     assert_eq!(reopened.retention_pause(), state.retention_pause());
     assert!(reopened.deletions().eq(state.deletions()));
     R::response(outcome)
 }
 
-pub(crate) fn object() -> ObjectMeta {
-    ObjectMeta {
-        key: ObjectKey::flush(ShardId(0), Incarnation(1), 5, 1),
-        size: 100,
-        from: 0,
-        through: LogPosition { term: 1, leader: 1, index: 5 },
-        level: 0,
-        created_at: FLUSHED,
-        data_at: FLUSHED,
-        revision: 0,
-        tenants: vec![TenantBlock {
-            tenant: tenant(),
-            offset: 0,
-            length: 100,
-            tail_length: 10,
-            min_time: FLUSHED,
-            max_time: FLUSHED,
-            spans: 1,
-            traces: 1,
-            splits: 0,
-            ids: None,
-            logs: None,
-        }],
-    }
+pub(crate) fn only_object() -> ObjectMeta {
+    let key = ObjectKey::flush(ShardId(0), Incarnation(1), 5, 1);
+    let blocks = vec![block(tenant(0), FLUSHED.0, FLUSHED.0)];
+    ObjectMeta { created_at: FLUSHED, data_at: FLUSHED, ..object(key, 0, blocks) }
 }
 
 /// A catalog of that level with one object.
 pub(crate) fn catalog(level: u32) -> CatalogState {
-    let (mut state, node) = (CatalogState::new(), NodeId::parse("node-0").unwrap());
-    let register = RegisterNode {
-        node: node.clone(),
-        addr: "127.0.0.1:9095".to_owned(),
-        zone: String::new(),
-        capacity: 1,
-        roles: RoleSet::ALL,
-        features: FeatureRange::SUPPORTED,
-    };
-    let (replicas, request) = (vec![ReplicaId(1)], RequestId([1; 16]));
-    let commands = [
-        CreateCluster { cluster: ClusterId([0; 16]), shard_count: 1 }.into_command(),
-        register.into_command(),
-        IssueReplicaId { disk: DiskId([0; 16]), node, holds: None }.into_command(),
-        OpenShardLog { shard: ShardId(0), replicas, replaces: None, request }.into_command(),
-        CommitFlush { object: object() }.into_command(),
-        RaiseFeatureLevel { to: FeatureLevel(level) }.into_command(),
-    ];
-    for (command, index) in commands.iter().zip(1..) {
-        state.apply(index, &command.encode(FLUSHED));
-    }
+    let mut state = catalog_with_open_logs(1);
+    apply(&mut state, FLUSHED, CommitFlush { object: only_object() }).unwrap();
+    apply(&mut state, FLUSHED, RaiseFeatureLevel { to: FeatureLevel(level) }).unwrap();
     assert_eq!(state.objects().len(), 1);
     state
 }
 
 pub(crate) fn listing() -> BucketListing {
-    BucketListing { present: [object().key].into(), ..BucketListing::default() }
+    BucketListing { present: [only_object().key].into(), ..BucketListing::default() }
 }
 
 fn restored(level: u32) -> CatalogState {
@@ -124,7 +61,7 @@ fn restored(level: u32) -> CatalogState {
 fn rebuilt() -> CatalogState {
     let (replaces, covers) = Default::default();
     let found =
-        vec![DiscoveredObject { object: object(), replaces, covers, merge_output_count: 0 }];
+        vec![DiscoveredObject { object: only_object(), replaces, covers, merge_output_count: 0 }];
     let base = RebuildOptions { cluster: ClusterId([0; 16]), shard_count: Some(1) };
     restore(Err(base), &BucketListing { found, ..listing() }, FLUSHED).unwrap().state
 }
@@ -156,16 +93,8 @@ fn nothing_is_removed_by_age_or_size_until_an_operator_resumes() {
 #[test]
 fn a_deletion_is_carried_out_during_the_pause_and_samples_nothing() {
     let (mut state, now, options) = (restored(5), hours(1_002), sample_after(HOUR));
-    let (ids, request) = (vec![TraceId([1; 16])], RequestId([2; 16]));
-    let delete = DeleteTraces {
-        tenant: tenant(),
-        ids,
-        query: String::new(),
-        request,
-        keeps_texts: false,
-        spared_texts: Vec::new(),
-    };
-    apply(&mut state, now, delete).unwrap();
+    let request = RequestId([2; 16]);
+    apply(&mut state, now, trace_deletion(2)).unwrap();
     let PlannedJob { inputs, level } = state.plan_job(&options, now).unwrap();
     let begin =
         BeginJob { inputs, level, worker: String::new(), request, expires_at: hours(1_003) };
@@ -179,7 +108,7 @@ fn spans_that_expired_during_a_long_pause_leave_their_rollups() {
     let (mut state, now) = (restored(5), hours(1_050));
     let options = CompactionOptions { rollups: Some(100 * HOUR), ..expire_after(HOUR) };
     apply(&mut state, now, ResumeRetention).unwrap();
-    let state = CatalogState::decode(&state.encode()).unwrap();
+    let state = reopened(&state);
     assert_eq!(state.plan_drops(&options, now), None);
     assert_eq!(state.plan_job(&options, now).unwrap().level, ROLLUP_LEVEL);
     assert!(state.plan_drops(&options, hours(1_100)).is_some(), "the rollups have expired, too");
@@ -224,20 +153,24 @@ fn only_a_setting_that_changes_asks_for_a_backup() {
     let settings = TenantSettings { age: Some(HOUR), bytes: None };
     let limits = TenantLimits { rate_spans: Some(5), ..TenantLimits::default() };
     let slo = |document: &str| SetSlo {
-        tenant: tenant(),
+        tenant: tenant(0),
         name: "a".to_owned(),
         document: document.to_owned(),
         replaces: None,
     };
     let mut state = catalog(5);
     for command in [
-        SetTenant { tenant: tenant(), settings }.into_command(),
-        SetTenant { tenant: tenant(), settings: TenantSettings::default() }.into_command(),
-        SetSampling { tenant: tenant(), sampling: Some(TenantSampling::default()), replaces: None }
-            .into_command(),
-        SetSampling { tenant: tenant(), sampling: None, replaces: None }.into_command(),
-        SetTenantLimits { tenant: tenant(), limits }.into_command(),
-        SetTenantLimits { tenant: tenant(), limits: TenantLimits::default() }.into_command(),
+        SetTenant { tenant: tenant(0), settings }.into_command(),
+        SetTenant { tenant: tenant(0), settings: TenantSettings::default() }.into_command(),
+        SetSampling {
+            tenant: tenant(0),
+            sampling: Some(TenantSampling::default()),
+            replaces: None,
+        }
+        .into_command(),
+        SetSampling { tenant: tenant(0), sampling: None, replaces: None }.into_command(),
+        SetTenantLimits { tenant: tenant(0), limits }.into_command(),
+        SetTenantLimits { tenant: tenant(0), limits: TenantLimits::default() }.into_command(),
         slo("{}").into_command(),
         slo("").into_command(),
     ] {
@@ -252,30 +185,21 @@ fn only_a_setting_that_changes_asks_for_a_backup() {
 #[test]
 fn level_5_erases_the_queries_of_earlier_deletions() {
     let mut state = catalog(4);
-    let (ids, query) = (vec![TraceId([1; 16])], "{ .user = `jo@example.org` }".to_owned());
-    let delete = DeleteTraces {
-        tenant: tenant(),
-        ids,
-        query,
-        request: RequestId([2; 16]),
-        keeps_texts: false,
-        spared_texts: Vec::new(),
-    };
-    apply(&mut state, FLUSHED, delete).unwrap();
+    let query = "{ .user = `jo@example.org` }".to_owned();
+    apply(&mut state, FLUSHED, DeleteTraces { query, ..trace_deletion(2) }).unwrap();
     let has_query =
         |state: &CatalogState| state.encode().windows(6).any(|bytes| bytes == b"jo@exa");
     assert!(has_query(&state));
-    let mut view = state.view(&[]);
+    let view = state.view(&[]);
     apply(&mut state, FLUSHED, RaiseFeatureLevel { to: FeatureLevel(5) }).unwrap();
     assert!(!has_query(&state));
-    view.advance(state.revision(), &state.changes_since(view.revision).unwrap());
-    assert_eq!(view, state.view(&[]));
+    assert_eq!(follow(&view, &state, &[]), state.view(&[]));
 }
 
 #[test]
 fn deleted_names_are_hidden_in_older_objects_until_these_are_gone() {
     let delete = DeleteSeries {
-        tenant: tenant(),
+        tenant: tenant(0),
         name_hashes: vec![9, 0, 9],
         request: RequestId([2; 16]),
         keeps_texts: false,
@@ -288,10 +212,10 @@ fn deleted_names_are_hidden_in_older_objects_until_these_are_gone() {
     let accepted = apply(&mut state, FLUSHED, delete.clone());
     assert_eq!(apply(&mut state, FLUSHED, delete), accepted);
     let (view, older) = (state.view(&[]), state.objects().next().unwrap().revision);
-    assert_eq!(view.deleted_names(&tenant(), older), [0, 9]);
-    assert_eq!(view.deleted_names(&tenant(), state.revision()), [0u64; 0]);
+    assert_eq!(view.deleted_names(&tenant(0), older), [0, 9]);
+    assert_eq!(view.deleted_names(&tenant(0), state.revision()), [0u64; 0]);
     assert_eq!(view.deleted_names(&TenantId::single(), older), [0u64; 0]);
-    let objects = vec![object().key];
+    let objects = vec![only_object().key];
     apply(&mut state, FLUSHED, DropBlocks { objects: objects.clone(), blocks: Vec::new() })
         .unwrap();
     apply(&mut state, FLUSHED, ConfirmDeleted { objects }).unwrap();

@@ -1,11 +1,10 @@
 //! A deletion is done once everybody who may have a copy has erased it.
 
 use clew_catalog::*;
-use clew_model::TraceId;
 
-use crate::data_safety::{FLUSHED, apply, catalog, object, tenant};
+use crate::data_safety::{FLUSHED, apply, catalog, only_object};
+use crate::fixtures::{ADDR, registration, trace_deletion};
 
-const ADDR: &str = "127.0.0.1:9095";
 const HOLDERS: [CopyHolder<'_>; 4] = [
     CopyHolder::Ingester(ADDR),
     CopyHolder::Metastore(ADDR),
@@ -15,18 +14,8 @@ const HOLDERS: [CopyHolder<'_>; 4] = [
 
 /// Deletes a trace and all objects, and returns the revision of the erasure, if there is one.
 fn delete(state: &mut CatalogState, request: u8) -> Option<u64> {
-    let (ids, request) = (vec![TraceId([1; 16])], RequestId([request; 16]));
-    let query = String::new();
-    let command = DeleteTraces {
-        tenant: tenant(),
-        ids,
-        query,
-        request,
-        keeps_texts: false,
-        spared_texts: Vec::new(),
-    };
-    apply(state, FLUSHED, command).unwrap();
-    let objects = vec![object().key];
+    apply(state, FLUSHED, trace_deletion(request)).unwrap();
+    let objects = vec![only_object().key];
     apply(state, FLUSHED, DropBlocks { objects: objects.clone(), blocks: Vec::new() }).unwrap();
     apply(state, FLUSHED, ConfirmDeleted { objects }).unwrap();
     Topology::decode(&state.topology().encode()).unwrap().erasures.after(0)
@@ -52,16 +41,9 @@ fn a_confirmation_holds_for_earlier_erasures_but_not_for_later_ones() {
 
 #[test]
 fn a_node_that_is_down_counts_until_it_is_forgotten() {
-    let (mut state, node) = (catalog(9), NodeId::parse("querier").unwrap());
-    let register = RegisterNode {
-        node: node.clone(),
-        addr: "127.0.0.2:9095".to_owned(),
-        zone: String::new(),
-        capacity: 1,
-        roles: RoleSet::QUERIER,
-        features: FeatureRange::SUPPORTED,
-    };
-    apply(&mut state, FLUSHED, register).unwrap();
+    let (mut state, register) = (catalog(9), registration("querier", RoleSet::QUERIER));
+    let (node, addr) = (register.node.clone(), "127.0.0.2:9095".to_owned());
+    apply(&mut state, FLUSHED, RegisterNode { addr, ..register }).unwrap();
     let revision = delete(&mut state, 2).unwrap();
     assert_eq!(confirm(&mut state, &HOLDERS, revision), [false]);
     apply(&mut state, FLUSHED, ForgetNode { node }).unwrap();

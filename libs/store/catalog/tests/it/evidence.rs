@@ -6,9 +6,8 @@ use clew_catalog::EvidenceSubject::{Example, IncidentPin, Texts, TracePin};
 use clew_catalog::*;
 use clew_model::{TenantId, TraceId, UnixNanos};
 
-use crate::data_safety::{
-    FLUSHED, apply, catalog, expire_after, keep_all, listing, object, tenant,
-};
+use crate::data_safety::{FLUSHED, apply, catalog, listing, only_object};
+use crate::fixtures::{expire_after, keep_all, reopened, tenant, trace_deletion};
 
 const TRACE: TraceId = TraceId([1; 16]);
 const OTHER: TraceId = TraceId([2; 16]);
@@ -19,16 +18,14 @@ fn after(seconds: u64) -> UnixNanos {
     UnixNanos(FLUSHED.0 + seconds * 1_000_000_000)
 }
 
-/// Also checks that a snapshot and both ways of following a view lose nothing.
+/// Also checks that a snapshot and a reader that follows the catalog lose nothing.
 fn run<R: CatalogRequest>(state: &mut CatalogState, request: R) -> R::Response {
-    let mut view = state.view(&[tenant()]);
+    let view = state.view(&[tenant(0)]);
     let response = apply(state, FLUSHED, request).unwrap();
-    let reopened = CatalogState::decode(&state.encode()).unwrap();
+    let reopened = reopened(state);
     assert_eq!((reopened.evidence(), garbage(&reopened, 0)), (state.evidence(), garbage(state, 0)));
-    let delta = state.view_delta(&[tenant()], None, view.revision, 10).unwrap().encode();
+    let delta = state.view_delta(&[tenant(0)], None, view.revision, 10).unwrap().encode();
     assert_eq!(view.with_delta(ViewDelta::decode(&delta).unwrap()).evidence, *state.evidence());
-    view.advance(state.revision(), &state.changes_since(view.revision).unwrap());
-    assert_eq!(view.evidence, *state.evidence());
     assert_eq!(state.view(&[TenantId::single()]).evidence.objects().count(), 0);
     response
 }
@@ -38,7 +35,7 @@ fn garbage(state: &CatalogState, seconds: u64) -> Vec<EvidenceKey> {
 }
 
 fn new_key(state: &CatalogState, subject: EvidenceSubject) -> EvidenceKey {
-    EvidenceKey { tenant: tenant(), subject, revision: state.revision(), random: 1 }
+    EvidenceKey { tenant: tenant(0), subject, revision: state.revision(), random: 1 }
 }
 
 fn begin(state: &mut CatalogState, subject: EvidenceSubject) -> EvidenceKey {
@@ -59,21 +56,6 @@ fn keep(state: &mut CatalogState, subject: EvidenceSubject) -> EvidenceKey {
     key
 }
 
-fn delete_trace(state: &mut CatalogState) {
-    let request = RequestId([9; 16]);
-    run(
-        state,
-        DeleteTraces {
-            tenant: tenant(),
-            ids: vec![TRACE],
-            query: String::new(),
-            request,
-            keeps_texts: false,
-            spared_texts: Vec::new(),
-        },
-    );
-}
-
 fn live(state: &CatalogState) -> Vec<EvidenceSubject> {
     state.evidence().objects().map(|object| object.key.subject).collect()
 }
@@ -81,14 +63,14 @@ fn live(state: &CatalogState) -> Vec<EvidenceSubject> {
 #[test]
 fn a_deletion_waits_for_copies_and_uploads() {
     let mut state = catalog(6);
-    run(&mut state, DropBlocks { objects: vec![object().key], blocks: Vec::new() });
-    run(&mut state, ConfirmDeleted { objects: vec![object().key] });
+    run(&mut state, DropBlocks { objects: vec![only_object().key], blocks: Vec::new() });
+    run(&mut state, ConfirmDeleted { objects: vec![only_object().key] });
     for subject in [EXAMPLE, Texts(8), IncidentPin(7), TracePin(OTHER)] {
         keep(&mut state, subject);
     }
     let [slow, abandoned] = [TracePin(TRACE); 2].map(|subject| begin(&mut state, subject));
     let unannounced = new_key(&state, Texts(7));
-    delete_trace(&mut state);
+    run(&mut state, trace_deletion(9));
     assert_eq!(run(&mut state, BeginEvidence { key: unannounced }), EvidenceOutcome::Cancelled);
     assert_eq!(commit(&mut state, &slow, u64::MAX), EvidenceOutcome::Cancelled);
     assert_eq!(live(&state), [TracePin(OTHER), IncidentPin(7)]);
@@ -105,15 +87,7 @@ fn a_deletion_spares_only_the_texts_that_its_sender_has_read() {
     let mut state = catalog(9);
     let [read, _concerned, replaced] = [7, 8, 9].map(|incident| keep(&mut state, Texts(incident)));
     keep(&mut state, Texts(9));
-    let deletion = DeleteTraces {
-        tenant: tenant(),
-        ids: vec![TRACE],
-        query: String::new(),
-        request: RequestId([9; 16]),
-        keeps_texts: false,
-        spared_texts: vec![read, replaced],
-    };
-    run(&mut state, deletion);
+    run(&mut state, DeleteTraces { spared_texts: vec![read, replaced], ..trace_deletion(9) });
     assert_eq!(live(&state), [Texts(7)]);
 }
 
@@ -154,7 +128,7 @@ fn a_restore_adopts_later_evidence_and_nothing_that_was_deleted() {
     let mut state = catalog(6);
     let (deleted, orphan) = (keep(&mut state, TracePin(TRACE)), new_key(&state, EXAMPLE));
     keep(&mut state, IncidentPin(7));
-    delete_trace(&mut state);
+    run(&mut state, trace_deletion(9));
     let backup = state.clone();
     let later = keep(&mut state, TracePin(OTHER));
     let stored = |key| EvidenceObject { key, size: SIZE, kept_at: FLUSHED };
@@ -165,7 +139,7 @@ fn a_restore_adopts_later_evidence_and_nothing_that_was_deleted() {
 
 #[test]
 fn keys_have_one_spelling_and_fit_any_store() {
-    let key = EvidenceKey { tenant: tenant(), subject: Texts(7), revision: 12, random: 255 };
+    let key = EvidenceKey { tenant: tenant(0), subject: Texts(7), revision: 12, random: 255 };
     let text = "evidence/616e76696c/texts-0000000000000007-12-00000000000000ff";
     assert_eq!(key.to_string(), text);
     assert_eq!(EvidenceKey::parse(&text.replace("-12-", "-012-")), None);

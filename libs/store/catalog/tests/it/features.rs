@@ -7,23 +7,20 @@ use clew_catalog::*;
 use clew_model::{ErrorKind, UnixNanos};
 use proptest::prelude::*;
 
+use crate::fixtures::*;
+
 fn node(number: u8) -> NodeId {
     NodeId::parse(&format!("node-{number}")).unwrap()
 }
 
 fn addr(number: u8) -> String {
-    format!("10.0.0.{number}:9095")
+    format!("127.0.0.{}:9095", number + 1)
 }
 
 fn register(number: u8, features: FeatureRange) -> CatalogCommand {
-    CatalogCommand::RegisterNode(RegisterNode {
-        node: node(number),
-        addr: addr(number),
-        zone: String::new(),
-        capacity: 1,
-        roles: if number == 0 { RoleSet::ALL } else { RoleSet::INGESTER },
-        features,
-    })
+    let roles = if number == 0 { RoleSet::ALL } else { RoleSet::INGESTER };
+    let usual = registration(node(number).as_str(), roles);
+    RegisterNode { addr: addr(number), features, ..usual }.into_command()
 }
 
 fn raise(to: u32) -> CatalogCommand {
@@ -38,33 +35,21 @@ fn range(oldest: u32, newest: u32) -> FeatureRange {
     FeatureRange { oldest: FeatureLevel(oldest), newest: FeatureLevel(newest) }
 }
 
-/// A cluster with node 0, which holds the one shard.
-fn new_cluster() -> CatalogState {
-    let mut state = CatalogState::new();
-    let disk = DiskId([0; 16]);
-    for command in [
-        CatalogCommand::CreateCluster(CreateCluster {
-            cluster: ClusterId([1; 16]),
-            shard_count: 1,
-        }),
-        register(0, range(1, 9)),
-        CatalogCommand::IssueReplicaId(IssueReplicaId { disk, node: node(0), holds: None }),
-        CatalogCommand::OpenShardLog(OpenShardLog {
-            shard: ShardId(0),
-            replicas: vec![ReplicaId(1)],
-            replaces: None,
-            request: RequestId([1; 16]),
-        }),
-    ] {
-        let outcome = apply(&mut state, &command);
-        assert!(!matches!(outcome, CommandOutcome::Refused(_)), "{outcome:?}");
-    }
-    state
+fn apply(state: &mut CatalogState, command: &CatalogCommand) -> CommandOutcome {
+    apply_at(state, command, UnixNanos(state.revision() + 1))
 }
 
-fn apply(state: &mut CatalogState, command: &CatalogCommand) -> CommandOutcome {
-    let index = state.revision() + 1;
-    state.apply(index, &command.encode(UnixNanos(index)))
+/// The error of a command that has to be refused.
+#[track_caller]
+fn refusal(state: &mut CatalogState, command: &CatalogCommand) -> CommandError {
+    match apply(state, command) {
+        CommandOutcome::Refused(error) => error,
+        accepted => panic!("{accepted:?}"),
+    }
+}
+
+fn remove_tenant(state: &mut CatalogState) {
+    apply(state, &RemoveTenant { tenant: tenant(0), request: RequestId([9; 16]) }.into_command());
 }
 
 /// Applies a command that this release does not know.
@@ -93,7 +78,7 @@ proptest! {
     fn the_level_never_falls_and_commands_above_it_are_refused(
         commands in prop::collection::vec(any_command(), 0..40)
     ) {
-        let mut state = new_cluster();
+        let mut state = catalog_with_open_logs(1);
         let mut highest = FeatureLevel::FIRST;
         for command in commands {
             let (before, needs) = (state.clone(), command.feature_level());
@@ -110,7 +95,7 @@ proptest! {
                 apply_unknown(&mut unaware);
                 prop_assert_eq!(unaware.encode(), state.encode());
             }
-            let reopened = CatalogState::decode(&state.encode()).unwrap();
+            let reopened = reopened(&state);
             prop_assert_eq!(reopened.feature_level(), highest);
             prop_assert_eq!(reopened.topology(), Topology {
                 revision: reopened.topology_revision(),
@@ -123,7 +108,7 @@ proptest! {
     fn replicas_that_ignore_what_nodes_support_agree_below_level_2(
         nodes in prop::collection::vec((0..4u8, any_range()), 0..20)
     ) {
-        let (mut aware, mut unaware) = (new_cluster(), new_cluster());
+        let (mut aware, mut unaware) = (catalog_with_open_logs(1), catalog_with_open_logs(1));
         for (number, features) in nodes {
             let outcome = apply(&mut aware, &register(number, features));
             let old = register(number, FeatureRange::default());
@@ -136,7 +121,7 @@ proptest! {
     fn from_level_2_on_only_nodes_that_support_the_level_are_let_in(
         level in 2..5u32, features in any_range()
     ) {
-        let mut state = new_cluster();
+        let mut state = catalog_with_open_logs(1);
         apply(&mut state, &raise(level));
         let outcome = apply(&mut state, &register(1, features));
         let is_in = state.nodes().any(|info| info.node == node(1));
@@ -156,7 +141,7 @@ proptest! {
         ranges in prop::collection::vec(prop::option::of(any_range()), 4),
         alive in prop::collection::btree_set(0..4u8, 0..4),
     ) {
-        let mut state = new_cluster();
+        let mut state = catalog_with_open_logs(1);
         for number in 1..4 {
             apply(&mut state, &register(number, FeatureRange::default()));
         }
@@ -188,17 +173,14 @@ proptest! {
 
 #[test]
 fn an_unregistered_member_blocks_the_next_level() {
-    let topology = new_cluster().topology();
+    let topology = catalog_with_open_logs(1).topology();
     let reported = BTreeMap::from([(node(0), range(1, 5))]);
     let alive = BTreeSet::from([node(0)]);
     let mut members = vec![addr(0)];
     let most = FeatureLevel(3);
     let plan = |members: &[String]| {
-        plan_feature_level(
-            &topology,
-            NodeLiveness { reported: &reported, alive: &alive, members },
-            most,
-        )
+        let liveness = NodeLiveness { reported: &reported, alive: &alive, members };
+        plan_feature_level(&topology, liveness, most)
     };
     assert_eq!(plan(&members), FeatureLevelPlan { level: most, held_by: vec![] });
     members.push(addr(9));
@@ -210,10 +192,9 @@ fn an_unregistered_member_blocks_the_next_level() {
 
 #[test]
 fn a_node_is_forgotten_unless_a_shard_needs_it() {
-    let mut state = new_cluster();
+    let mut state = catalog_with_open_logs(1);
     apply(&mut state, &register(1, range(1, 2)));
-    let refused = apply(&mut state, &forget(1));
-    let CommandOutcome::Refused(error) = refused else { panic!("{refused:?}") };
+    let error = refusal(&mut state, &forget(1));
     assert_eq!(error.kind(), ErrorKind::Unavailable);
     assert!(
         error.to_string().contains("this needs feature level 2, but the cluster is at 1"),
@@ -232,7 +213,7 @@ fn a_node_is_forgotten_unless_a_shard_needs_it() {
 
 #[test]
 fn a_lease_has_one_holder_at_a_time() {
-    let mut state = new_cluster();
+    let mut state = catalog_with_open_logs(1);
     apply(&mut state, &raise(4));
     let mut hold = |at: u64, number: u8, seconds: u64, progress: u64| {
         let command = CatalogCommand::AcquireLease(AcquireLease {
@@ -241,8 +222,7 @@ fn a_lease_has_one_holder_at_a_time() {
             time: std::time::Duration::from_secs(seconds),
             progress,
         });
-        let index = state.revision() + 1;
-        state.apply(index, &command.encode(UnixNanos::from_seconds(at)))
+        apply_at(&mut state, &command, UnixNanos::from_seconds(at))
     };
     let held = |progress: u64| CommandOutcome::Lease(LeaseOutcome::Held { progress });
     let taken = CommandOutcome::Lease(LeaseOutcome::Taken);
@@ -260,22 +240,15 @@ fn a_lease_has_one_holder_at_a_time() {
 
 #[test]
 fn every_process_learns_the_limits_of_tenants() {
-    let mut state = new_cluster();
-    let tenant = clew_model::TenantId::parse("anvil").unwrap();
-    let limit = |limits| {
-        CatalogCommand::SetTenantLimits(SetTenantLimits { tenant: tenant.clone(), limits })
-    };
+    let mut state = catalog_with_open_logs(1);
+    let limit = |limits| SetTenantLimits { tenant: tenant(0), limits }.into_command();
     let limits = TenantLimits { rate_spans: Some(10), ..TenantLimits::default() };
-    let too_early = apply(&mut state, &limit(limits));
-    assert!(
-        matches!(too_early, CommandOutcome::Refused(CommandError::NotYet { .. })),
-        "{too_early:?}"
-    );
+    assert!(matches!(refusal(&mut state, &limit(limits)), CommandError::NotYet { .. }));
     apply(&mut state, &raise(4));
     assert_eq!(apply(&mut state, &limit(limits)), CommandOutcome::TenantSet);
     assert_eq!(state.topology_revision(), state.revision());
     assert_eq!(
-        Topology::decode(&state.topology().encode()).unwrap().tenant_limits(&tenant),
+        Topology::decode(&state.topology().encode()).unwrap().tenant_limits(&tenant(0)),
         limits
     );
     for wrong in [
@@ -283,51 +256,33 @@ fn every_process_learns_the_limits_of_tenants() {
         TenantLimits { burst_bytes: Some(0), ..limits },
         TenantLimits { queries_percent: Some(101), ..limits },
     ] {
-        let refused = apply(&mut state, &limit(wrong));
-        assert!(
-            matches!(refused, CommandOutcome::Refused(CommandError::Invalid { .. })),
-            "{refused:?}"
-        );
+        assert!(matches!(refusal(&mut state, &limit(wrong)), CommandError::Invalid { .. }));
     }
-    assert_eq!(state.topology().tenant_limits(&tenant), limits);
+    assert_eq!(state.topology().tenant_limits(&tenant(0)), limits);
     apply(&mut state, &limit(TenantLimits::default()));
     assert!(state.topology().limits.is_empty());
     apply(&mut state, &limit(limits));
-    let request = RequestId([9; 16]);
-    apply(&mut state, &CatalogCommand::RemoveTenant(RemoveTenant { tenant, request }));
+    remove_tenant(&mut state);
     assert!(state.topology().limits.is_empty());
 }
 
 #[test]
 fn slos_stay_until_they_or_their_tenant_are_removed() {
-    let mut state = new_cluster();
-    let tenant = clew_model::TenantId::parse("anvil").unwrap();
+    let mut state = catalog_with_open_logs(1);
     let set = |name: &str, document: &str| {
         let (name, document) = (name.to_owned(), document.to_owned());
-        CatalogCommand::SetSlo(SetSlo { tenant: tenant.clone(), name, document, replaces: None })
+        SetSlo { tenant: tenant(0), name, document, replaces: None }.into_command()
     };
     let names = |state: &CatalogState| -> Vec<String> {
-        CatalogState::decode(&state.encode())
-            .unwrap()
-            .slos()
-            .map(|(_, name, _)| name.to_owned())
-            .collect()
+        reopened(state).slos().map(|(_, name, _)| name.to_owned()).collect()
     };
-    let too_early = apply(&mut state, &set("a", "{}"));
-    assert!(
-        matches!(too_early, CommandOutcome::Refused(CommandError::NotYet { .. })),
-        "{too_early:?}"
-    );
+    assert!(matches!(refusal(&mut state, &set("a", "{}")), CommandError::NotYet { .. }));
     apply(&mut state, &raise(4));
     for name in ["a", "b"] {
         assert_eq!(apply(&mut state, &set(name, "{}")), CommandOutcome::TenantSet);
     }
     for (name, document) in [("", "{}".to_owned()), ("c", "x".repeat(SLO_BYTES_MAX + 1))] {
-        let refused = apply(&mut state, &set(name, &document));
-        assert!(
-            matches!(refused, CommandOutcome::Refused(CommandError::Invalid { .. })),
-            "{refused:?}"
-        );
+        assert!(matches!(refusal(&mut state, &set(name, &document)), CommandError::Invalid { .. }));
     }
     assert_eq!(names(&state), ["a", "b"]);
     apply(&mut state, &set("a", ""));
@@ -335,26 +290,18 @@ fn slos_stay_until_they_or_their_tenant_are_removed() {
     for at in 1..TENANT_SLOS_MAX {
         apply(&mut state, &set(&format!("more {at}"), "{}"));
     }
-    let full = apply(&mut state, &set("one too many", "{}"));
-    assert!(matches!(full, CommandOutcome::Refused(CommandError::Full { .. })), "{full:?}");
-    let request = RequestId([9; 16]);
-    apply(
-        &mut state,
-        &CatalogCommand::RemoveTenant(RemoveTenant { tenant: tenant.clone(), request }),
-    );
+    assert!(matches!(refusal(&mut state, &set("one too many", "{}")), CommandError::Full { .. }));
+    remove_tenant(&mut state);
     assert!(names(&state).is_empty());
 }
 
 #[test]
 fn a_change_does_not_overwrite_a_version_that_it_has_not_seen() {
-    use clew_catalog::SettingVersion;
-
-    let tenant = clew_model::TenantId::parse("anvil").unwrap();
     // An empty text stands for no setting.
     let slo = |from: &str, to: &str| {
         let (name, replaces) = ("a".to_owned(), Some(SettingVersion::of_slo(from)));
         let document = to.to_owned();
-        CatalogCommand::SetSlo(SetSlo { tenant: tenant.clone(), name, document, replaces })
+        SetSlo { tenant: tenant(0), name, document, replaces }.into_command()
     };
     let sampling = |from: &str, to: &str| {
         let replaces = Some(match from {
@@ -363,13 +310,12 @@ fn a_change_does_not_overwrite_a_version_that_it_has_not_seen() {
         });
         let rules = TenantSampling { rules: vec![to.to_owned()], ..Default::default() };
         let sampling = (!to.is_empty()).then_some(rules);
-        CatalogCommand::SetSampling(SetSampling { tenant: tenant.clone(), sampling, replaces })
+        SetSampling { tenant: tenant(0), sampling, replaces }.into_command()
     };
     for change in [&slo as &dyn Fn(&str, &str) -> CatalogCommand, &sampling] {
-        let mut state = new_cluster();
+        let mut state = catalog_with_open_logs(1);
         apply(&mut state, &raise(8));
-        let too_early = apply(&mut state, &change("", "a"));
-        assert!(matches!(too_early, CommandOutcome::Refused(CommandError::NotYet { .. })));
+        assert!(matches!(refusal(&mut state, &change("", "a")), CommandError::NotYet { .. }));
         apply(&mut state, &raise(9));
         let (set, outdated) =
             (CommandOutcome::TenantSet, CommandOutcome::Refused(CommandError::Outdated));
@@ -390,28 +336,18 @@ fn a_change_does_not_overwrite_a_version_that_it_has_not_seen() {
 
 #[test]
 fn sampling_rules_stay_until_they_or_their_tenant_are_removed() {
-    let mut state = new_cluster();
-    let tenant = clew_model::TenantId::parse("anvil").unwrap();
+    let mut state = catalog_with_open_logs(1);
     let rules = |rule: &str| TenantSampling { rules: vec![rule.to_owned()], ..Default::default() };
     let set = |sampling: Option<TenantSampling>| {
-        CatalogCommand::SetSampling(SetSampling {
-            tenant: tenant.clone(),
-            sampling,
-            replaces: None,
-        })
+        SetSampling { tenant: tenant(0), sampling, replaces: None }.into_command()
     };
     let known = |state: &CatalogState| -> Vec<TenantSampling> {
-        CatalogState::decode(&state.encode())
-            .unwrap()
-            .sampling()
-            .map(|(_, own)| own.clone())
-            .collect()
+        reopened(state).sampling().map(|(_, own)| own.clone()).collect()
     };
-    let too_early = apply(&mut state, &set(Some(rules("keep all"))));
-    assert!(
-        matches!(too_early, CommandOutcome::Refused(CommandError::NotYet { .. })),
-        "{too_early:?}"
-    );
+    assert!(matches!(
+        refusal(&mut state, &set(Some(rules("keep all")))),
+        CommandError::NotYet { .. }
+    ));
     apply(&mut state, &raise(4));
     // An empty list of rules is an override too, and differs from having none.
     for sampling in [rules("keep all"), TenantSampling::default()] {
@@ -423,64 +359,43 @@ fn sampling_rules_stay_until_they_or_their_tenant_are_removed() {
         rules(&"x".repeat(SAMPLING_BYTES_MAX + 1)),
         TenantSampling { ages: descending, ..Default::default() },
     ] {
-        let refused = apply(&mut state, &set(Some(invalid)));
-        assert!(
-            matches!(refused, CommandOutcome::Refused(CommandError::Invalid { .. })),
-            "{refused:?}"
-        );
+        assert!(matches!(refusal(&mut state, &set(Some(invalid))), CommandError::Invalid { .. }));
     }
     apply(&mut state, &set(None));
     assert!(known(&state).is_empty());
     apply(&mut state, &set(Some(rules("keep all"))));
-    let request = RequestId([9; 16]);
-    apply(
-        &mut state,
-        &CatalogCommand::RemoveTenant(RemoveTenant { tenant: tenant.clone(), request }),
-    );
+    remove_tenant(&mut state);
     assert!(known(&state).is_empty());
 }
 
 #[test]
 fn records_of_slos_are_bounded_and_go_with_their_tenant() {
-    let mut state = new_cluster();
-    let tenant = clew_model::TenantId::parse("anvil").unwrap();
+    let mut state = catalog_with_open_logs(1);
     let revision = state.revision();
     let record = |key: u64, bytes: usize| {
-        let (tenant, record) = (tenant.clone(), vec![1; bytes]);
+        let (tenant, record) = (tenant(0), vec![1; bytes]);
         CatalogCommand::RecordSlo(RecordSlo { tenant, key, record, revision })
     };
     let keys = |state: &CatalogState| -> Vec<u64> {
-        CatalogState::decode(&state.encode())
-            .unwrap()
-            .slo_records(&tenant)
-            .map(|(key, _)| key)
-            .collect()
+        reopened(state).slo_records(&tenant(0)).map(|(key, _)| key).collect()
     };
-    assert!(matches!(
-        apply(&mut state, &record(0, 1)),
-        CommandOutcome::Refused(CommandError::NotYet { .. })
-    ));
+    assert!(matches!(refusal(&mut state, &record(0, 1)), CommandError::NotYet { .. }));
     apply(&mut state, &raise(4));
-    let large = apply(&mut state, &record(0, SLO_RECORD_BYTES_MAX + 1));
-    assert!(matches!(large, CommandOutcome::Refused(CommandError::Invalid { .. })), "{large:?}");
+    assert!(matches!(
+        refusal(&mut state, &record(0, SLO_RECORD_BYTES_MAX + 1)),
+        CommandError::Invalid { .. }
+    ));
     for key in 0..TENANT_SLOS_MAX as u64 {
         assert_eq!(apply(&mut state, &record(key, 1)), CommandOutcome::TenantSet);
     }
-    assert!(matches!(
-        apply(&mut state, &record(999, 1)),
-        CommandOutcome::Refused(CommandError::Full { .. })
-    ));
+    assert!(matches!(refusal(&mut state, &record(999, 1)), CommandError::Full { .. }));
     // Later, a record that is no longer written is evicted.
     for key in [0, 999] {
         let later = record(key, 1).encode(UnixNanos::from_seconds(2_000_000_000));
         assert_eq!(state.apply(state.revision() + 1, &later), CommandOutcome::TenantSet);
     }
     assert_eq!(keys(&state)[..2], [0, 2]);
-    let request = RequestId([9; 16]);
-    apply(
-        &mut state,
-        &CatalogCommand::RemoveTenant(RemoveTenant { tenant: tenant.clone(), request }),
-    );
+    remove_tenant(&mut state);
     // What was counted before the removal does not come back.
     apply(&mut state, &record(0, 1));
     assert!(keys(&state).is_empty());

@@ -7,43 +7,20 @@ use clew_catalog::*;
 use clew_model::{TenantId, UnixNanos};
 use proptest::prelude::*;
 
-const TENANTS: [&str; 3] = ["anvil", "bellows", "crucible"];
+use crate::fixtures::*;
 
-fn tenant(at: usize) -> TenantId {
-    TenantId::parse(TENANTS[at % TENANTS.len()]).unwrap()
-}
-
-fn block(tenant: TenantId, at: u64) -> TenantBlock {
-    TenantBlock {
-        tenant,
+/// A flush with a block for each tenant whose bit is set in `tenants`.
+fn flush(key: ObjectKey, from: u64, term: u64, tenants: u8) -> ObjectMeta {
+    let members = (0..TENANTS.len()).filter(|at| tenants & (1 << at) != 0);
+    let blocks = members.zip(0..).map(|(owner, at)| TenantBlock {
         offset: at * 100,
-        length: 100,
-        tail_length: 20,
-        min_time: UnixNanos(1_000 + at),
-        max_time: UnixNanos(2_000 + at),
         spans: 10,
         traces: 2,
         splits: 1,
-        ids: None,
-        logs: None,
-    }
-}
-
-fn object(key: ObjectKey, from: u64, term: u64, tenants: u8) -> ObjectMeta {
-    let ObjectKey::Flush(flush) = key else { panic!("a flush") };
-    let members = (0..TENANTS.len()).filter(|at| tenants & (1 << at) != 0);
-    let blocks = members.zip(0..).map(|(at, position)| block(tenant(at), position)).collect();
-    ObjectMeta {
-        key,
-        size: 1_000,
-        from,
-        through: LogPosition { term, leader: 1, index: flush.through },
-        level: 0,
-        created_at: UnixNanos(0),
-        data_at: UnixNanos(0),
-        revision: 0,
-        tenants: blocks,
-    }
+        ..block(tenant(owner), 1_000 + at, 2_000 + at)
+    });
+    let object = object(key, from, blocks.collect());
+    ObjectMeta { size: 1_000, through: LogPosition { term, ..object.through }, ..object }
 }
 
 fn any_command() -> impl Strategy<Value = CatalogCommand> {
@@ -55,14 +32,7 @@ fn any_command() -> impl Strategy<Value = CatalogCommand> {
             CatalogCommand::CreateCluster(CreateCluster { cluster: ClusterId([c; 16]), shard_count })
         }),
         2 => (node.clone(), 0..3u32).prop_map(|(node, capacity)| {
-            CatalogCommand::RegisterNode(RegisterNode {
-                node,
-                addr: "127.0.0.1:9095".to_owned(),
-                zone: String::new(),
-                capacity,
-                roles: RoleSet::ALL,
-                features: FeatureRange::SUPPORTED,
-            })
+            RegisterNode { capacity, ..registration(node.as_str(), RoleSet::ALL) }.into_command()
         }),
         2 => (0..4u8, node.clone()).prop_map(|(disk, node)| {
             CatalogCommand::IssueReplicaId(IssueReplicaId { disk: DiskId([disk; 16]), node, holds: None })
@@ -77,7 +47,7 @@ fn any_command() -> impl Strategy<Value = CatalogCommand> {
                 })
             }),
         20 => (key.clone(), 0..12u64, 0..3u64, 0..8u8).prop_map(|(key, from, term, tenants)| {
-            CatalogCommand::CommitFlush(CommitFlush { object: object(key, from, term, tenants) })
+            CatalogCommand::CommitFlush(CommitFlush { object: flush(key, from, term, tenants) })
         }),
         3 => (0..3u32, 0..6u64, 0..4u64, 0..4u64, prop::collection::vec(1..5u64, 0..4)).prop_map(
             |(shard, incarnation, term, members_index, voters)| {
@@ -159,37 +129,9 @@ fn any_command() -> impl Strategy<Value = CatalogCommand> {
 }
 
 /// A catalog with three open shard logs, so that most generated commands mean something.
-fn catalog_with_open_logs() -> CatalogState {
-    let mut state = CatalogState::new();
-    let node = NodeId::parse("node-0").unwrap();
-    let mut commands = vec![
-        CatalogCommand::CreateCluster(CreateCluster {
-            cluster: ClusterId([0; 16]),
-            shard_count: 3,
-        }),
-        CatalogCommand::RegisterNode(RegisterNode {
-            node: node.clone(),
-            addr: "127.0.0.1:9095".to_owned(),
-            zone: "a".to_owned(),
-            capacity: 1,
-            roles: RoleSet::ALL,
-            features: FeatureRange::SUPPORTED,
-        }),
-        CatalogCommand::RaiseFeatureLevel(RaiseFeatureLevel { to: FeatureLevel::OLDEST }),
-        CatalogCommand::IssueReplicaId(IssueReplicaId { disk: DiskId([0; 16]), node, holds: None }),
-    ];
-    commands.extend((0..3).map(|shard| {
-        CatalogCommand::OpenShardLog(OpenShardLog {
-            shard: ShardId(shard),
-            replicas: vec![ReplicaId(1)],
-            replaces: None,
-            request: RequestId([100 + u8::try_from(shard).unwrap(); 16]),
-        })
-    }));
-    for (command, index) in commands.iter().zip(1..) {
-        let outcome = state.apply(index, &command.encode(UnixNanos(index)));
-        assert!(!matches!(outcome, CommandOutcome::Refused(_)), "{outcome:?}");
-    }
+fn catalog() -> CatalogState {
+    let mut state = catalog_with_open_logs(3);
+    apply(&mut state, &RaiseFeatureLevel { to: FeatureLevel::OLDEST }.into_command(), 7);
     state
 }
 
@@ -217,8 +159,15 @@ fn align_with_watermark(state: &CatalogState, command: &CatalogCommand, at: u64)
 }
 
 fn apply(state: &mut CatalogState, command: &CatalogCommand, at: u64) -> CommandOutcome {
-    let index = state.revision() + 1;
-    state.apply(index, &command.encode(UnixNanos(at)))
+    apply_at(state, command, UnixNanos(at))
+}
+
+fn state_after(mut state: CatalogState, commands: &[(CatalogCommand, u64)]) -> CatalogState {
+    for (command, at) in commands {
+        let aligned = align_with_watermark(&state, command, *at);
+        apply(&mut state, &aligned, *at);
+    }
+    state
 }
 
 fn all_tenants() -> Vec<TenantId> {
@@ -232,7 +181,7 @@ fn commands(most: usize) -> impl Strategy<Value = Vec<(CatalogCommand, u64)>> {
 proptest! {
     #[test]
     fn flushes_cover_each_log_without_gap_or_overlap(commands in commands(150)) {
-        let mut state = catalog_with_open_logs();
+        let mut state = catalog();
         let mut applied: BTreeMap<(ShardId, Incarnation), Vec<(u64, u64)>> = BTreeMap::new();
         let is_gap = |command: &CatalogCommand| matches!(command, CatalogCommand::AcceptGap(_));
         for (command, at) in commands.iter().filter(|(command, _)| !is_gap(command)) {
@@ -263,16 +212,17 @@ proptest! {
 (border == *from).then_some(*through)
 });
             prop_assert_eq!(end, Some(log.watermark.index));
-            let flushes = state.flushes(shard, log.incarnation, 0, log.watermark.index).unwrap();
-            let listed: Vec<_> = flushes.iter().map(|o| (o.from, o.through.index)).collect();
+            let is_own = |key: ObjectKey| (key.shard(), key.incarnation()) == (shard, Some(log.incarnation));
+            let flushes = state.objects().filter(|object| is_own(object.key));
+            let listed: Vec<_> = flushes.map(|o| (o.from, o.through.index)).collect();
             prop_assert_eq!(listed, ranges);
         }
     }
 
     #[test]
     fn a_repeated_command_changes_nothing(commands in commands(80)) {
-        let mut once = catalog_with_open_logs();
-        let mut twice = catalog_with_open_logs();
+        let mut once = catalog();
+        let mut twice = catalog();
         for (index, (command, at)) in commands.iter().enumerate() {
             let index = 100 + 2 * index as u64;
             let bytes = align_with_watermark(&once, command, *at).encode(UnixNanos(*at));
@@ -318,11 +268,7 @@ proptest! {
 
     #[test]
     fn a_decoded_snapshot_behaves_like_the_original(before in commands(60), after in commands(60)) {
-        let mut state = catalog_with_open_logs();
-        for (command, at) in &before {
-            let command = align_with_watermark(&state, command, *at);
-            apply(&mut state, &command, *at);
-        }
+        let mut state = state_after(catalog(), &before);
         let bytes = state.encode();
         let mut restored = CatalogState::decode(&bytes).unwrap();
         prop_assert_eq!(restored.encode(), bytes);
@@ -337,37 +283,27 @@ proptest! {
     }
 
     #[test]
-    fn an_advanced_view_equals_a_fresh_one(
+    fn a_followed_view_equals_a_fresh_one(
         before in commands(60),
         after in commands(60),
         scope in 0..4usize,
     ) {
         let scope = &all_tenants()[..scope.min(2)];
-        let mut state = catalog_with_open_logs();
-        for (command, at) in &before {
-            let command = align_with_watermark(&state, command, *at);
-            apply(&mut state, &command, *at);
-        }
-        let mut view = state.view(scope);
-        for (command, at) in &after {
-            let command = align_with_watermark(&state, command, *at);
-            apply(&mut state, &command, *at);
-        }
+        let state = state_after(catalog(), &before);
+        let view = state.view(scope);
+        let state = state_after(state, &after);
         let changes = state.changes_since(view.revision).unwrap();
         let decoded = decode_changes(&encode_changes(&changes)).unwrap();
         prop_assert_eq!(&decoded, &changes);
-        view.advance(state.revision(), &decoded);
-        view.advance(state.revision(), &decoded);
-        prop_assert_eq!(&view, &state.view(scope));
+        let delta = state.view_delta(scope, None, view.revision, usize::MAX).unwrap();
+        let followed = view.with_delta(delta.clone());
+        prop_assert_eq!(&followed, &state.view(scope));
+        prop_assert_eq!(followed.with_delta(delta), followed);
     }
 
     #[test]
     fn views_show_exactly_the_readable_blocks(commands in commands(120)) {
-        let mut state = catalog_with_open_logs();
-        for (command, at) in &commands {
-            let command = align_with_watermark(&state, command, *at);
-            apply(&mut state, &command, *at);
-        }
+        let state = state_after(catalog(), &commands);
         for tenant in all_tenants() {
             let view = state.view(std::slice::from_ref(&tenant));
             let shown: BTreeSet<ObjectKey> = view.blocks(&tenant).map(|(o, _)| o.key).collect();
@@ -395,11 +331,7 @@ proptest! {
         before in commands(80),
         after in commands(80),
     ) {
-        let mut state = catalog_with_open_logs();
-        for (command, at) in &before {
-            let command = align_with_watermark(&state, command, *at);
-            apply(&mut state, &command, *at);
-        }
+        let state = state_after(catalog(), &before);
         let dead: BTreeSet<ObjectKey> = after
             .iter()
             .filter_map(|(command, _)| match command {
@@ -408,10 +340,7 @@ proptest! {
             })
             .filter(|key| state.liveness(key) == ObjectLiveness::Dead)
             .collect();
-        for (command, at) in &after {
-            let command = align_with_watermark(&state, command, *at);
-            apply(&mut state, &command, *at);
-        }
+        let state = state_after(state, &after);
         for key in dead {
             prop_assert_eq!(state.object(&key), None);
             prop_assert_eq!(state.liveness(&key), ObjectLiveness::Dead);
@@ -427,9 +356,9 @@ proptest! {
         flips in prop::collection::vec((0..1_000usize, any::<u8>()), 1..4),
         (command, at) in (any_command(), any::<u64>()),
     ) {
-        let mut state = catalog_with_open_logs();
+        let mut state = catalog();
         apply(&mut state, &CatalogCommand::CommitFlush(CommitFlush {
-            object: object(ObjectKey::flush(ShardId(0), Incarnation(1), 5, 1), 0, 1, 7),
+            object: flush(ObjectKey::flush(ShardId(0), Incarnation(1), 5, 1), 0, 1, 7),
         }), 1);
         state.apply(1_000, &bytes);
         let mut damaged = command.encode(UnixNanos(at));

@@ -7,6 +7,7 @@ mod data_safety;
 mod erasure;
 mod evidence;
 mod features;
+mod fixtures;
 mod golden;
 mod laws;
 mod protocol;

@@ -3,26 +3,23 @@
 use clew_catalog::*;
 use clew_model::{ErrorKind, TenantId, UnixNanos};
 
+use crate::fixtures::*;
+
 const AT: UnixNanos = UnixNanos(1_700_000_000_000_000_000);
+
+/// Proposes a request that has to be accepted.
+fn propose<R: CatalogRequest>(catalog: &MemoryCatalog, request: R) -> R::Response {
+    catalog.propose(request, AT).unwrap().response
+}
 
 fn create(catalog: &MemoryCatalog) {
     let request = CreateCluster { cluster: ClusterId([1; 16]), shard_count: 4 };
-    let response = catalog.propose(request, AT).unwrap().response;
-    assert_eq!(response, ClusterOutcome::Created);
+    assert_eq!(propose(catalog, request), ClusterOutcome::Created);
 }
 
 fn register(catalog: &MemoryCatalog, node: &str) -> NodeId {
-    let node = NodeId::parse(node).unwrap();
-    let request = RegisterNode {
-        node: node.clone(),
-        addr: "10.0.0.1:9095".to_owned(),
-        zone: "eu-1a".to_owned(),
-        capacity: 4,
-        roles: RoleSet::INGESTER.with(RoleSet::QUERIER),
-        features: FeatureRange::default(),
-    };
-    catalog.propose(request, AT).unwrap();
-    node
+    propose(catalog, registration(node, RoleSet::INGESTER.with(RoleSet::QUERIER)));
+    NodeId::parse(node).unwrap()
 }
 
 #[test]
@@ -31,15 +28,8 @@ fn pods_that_come_and_go_under_new_names_do_not_fill_the_catalog() {
     create(&catalog);
     register(&catalog, "ingester-0");
     for n in 0..5_000 {
-        let node = NodeId::parse(&format!("querier-{n}")).unwrap();
-        let request = RegisterNode {
-            node,
-            addr: "10.0.0.2:9095".to_owned(),
-            zone: String::new(),
-            capacity: 1,
-            roles: RoleSet::QUERIER.with(RoleSet::DISTRIBUTOR),
-            features: FeatureRange::default(),
-        };
+        let roles = RoleSet::QUERIER.with(RoleSet::DISTRIBUTOR);
+        let request = registration(&format!("querier-{n}"), roles);
         catalog.propose(request, UnixNanos(AT.0 + n)).unwrap();
     }
     let names: Vec<String> = catalog
@@ -72,40 +62,13 @@ fn catalog_with_open_shard() -> MemoryCatalog {
 }
 
 fn flush(incarnation: u64, from: u64, through: u64, random: u64) -> CommitFlush {
-    let block = TenantBlock {
-        tenant: TenantId::single(),
-        offset: 0,
-        length: 900,
-        tail_length: 100,
-        min_time: AT,
-        max_time: UnixNanos(AT.0 - 1),
-        spans: 3,
-        traces: 1,
-        splits: 0,
-        ids: None,
-        logs: None,
-    };
-    CommitFlush {
-        object: ObjectMeta {
-            key: ObjectKey::flush(ShardId(2), Incarnation(incarnation), through, random),
-            size: 1_000,
-            from,
-            through: position(through),
-            level: 0,
-            created_at: UnixNanos(1),
-            data_at: UnixNanos(0),
-            revision: 0,
-            tenants: vec![block],
-        },
-    }
+    let key = ObjectKey::flush(ShardId(2), Incarnation(incarnation), through, random);
+    let object = object(key, from, vec![block(TenantId::single(), AT.0, AT.0 - 1)]);
+    CommitFlush { object: ObjectMeta { through: position(through), ..object } }
 }
 
 fn position(index: u64) -> LogPosition {
     LogPosition { term: 3, leader: 1, index }
-}
-
-fn commit(catalog: &MemoryCatalog, flush: CommitFlush) -> FlushOutcome {
-    catalog.propose(flush, AT).unwrap().response
 }
 
 #[test]
@@ -117,8 +80,7 @@ fn nothing_works_before_the_cluster_exists() {
     create(&catalog);
     assert_eq!(catalog.read(|s| s.shard_map().newest().unwrap().shards().len()), 4);
     let other = CreateCluster { cluster: ClusterId([2; 16]), shard_count: 9 };
-    let response = catalog.propose(other, AT).unwrap().response;
-    assert_eq!(response, ClusterOutcome::Different { cluster: ClusterId([1; 16]) });
+    assert_eq!(propose(&catalog, other), ClusterOutcome::Different { cluster: ClusterId([1; 16]) });
     assert_eq!(catalog.read(|s| s.shard_map().newest().unwrap().shards().len()), 4);
 }
 
@@ -134,13 +96,13 @@ fn a_cluster_needs_shards() {
 #[test]
 fn a_flush_moves_the_watermark_to_its_end() {
     let catalog = catalog_with_open_shard();
-    assert_eq!(commit(&catalog, flush(1, 0, 10, 1)), FlushOutcome::Applied);
-    assert_eq!(commit(&catalog, flush(1, 0, 10, 1)), FlushOutcome::AlreadyApplied);
+    assert_eq!(propose(&catalog, flush(1, 0, 10, 1)), FlushOutcome::Applied);
+    assert_eq!(propose(&catalog, flush(1, 0, 10, 1)), FlushOutcome::AlreadyApplied);
     let watermark = position(10);
-    assert_eq!(commit(&catalog, flush(1, 0, 10, 2)), FlushOutcome::Superseded { watermark });
-    assert_eq!(commit(&catalog, flush(1, 5, 20, 3)), FlushOutcome::Superseded { watermark });
-    assert_eq!(commit(&catalog, flush(1, 11, 20, 3)), FlushOutcome::OutOfOrder { watermark });
-    assert_eq!(commit(&catalog, flush(1, 10, 20, 3)), FlushOutcome::Applied);
+    assert_eq!(propose(&catalog, flush(1, 0, 10, 2)), FlushOutcome::Superseded { watermark });
+    assert_eq!(propose(&catalog, flush(1, 5, 20, 3)), FlushOutcome::Superseded { watermark });
+    assert_eq!(propose(&catalog, flush(1, 11, 20, 3)), FlushOutcome::OutOfOrder { watermark });
+    assert_eq!(propose(&catalog, flush(1, 10, 20, 3)), FlushOutcome::Applied);
     catalog.read(|state| {
         assert_eq!(state.shard_log(ShardId(2)).unwrap().watermark, position(20));
         let first = state.objects().next().unwrap();
@@ -152,16 +114,16 @@ fn a_flush_moves_the_watermark_to_its_end() {
 #[test]
 fn a_new_incarnation_fences_the_old_one() {
     let catalog = catalog_with_open_shard();
-    assert_eq!(commit(&catalog, flush(1, 0, 10, 1)), FlushOutcome::Applied);
+    assert_eq!(propose(&catalog, flush(1, 0, 10, 1)), FlushOutcome::Applied);
     assert_eq!(open(&catalog, None, 2), OpenLogOutcome::Conflict { current: Some(Incarnation(1)) });
     assert_eq!(open(&catalog, Some(1), 2), OpenLogOutcome::Opened { incarnation: Incarnation(2) });
     let again = open(&catalog, Some(1), 2);
     assert_eq!(again, OpenLogOutcome::AlreadyOpened { incarnation: Incarnation(2) });
     let closed = FlushOutcome::IncarnationClosed { current: Incarnation(2) };
-    assert_eq!(commit(&catalog, flush(1, 10, 20, 1)), closed);
-    assert_eq!(commit(&catalog, flush(1, 0, 10, 1)), FlushOutcome::AlreadyApplied);
-    assert_eq!(commit(&catalog, flush(2, 0, 7, 1)), FlushOutcome::Applied);
-    assert_eq!(commit(&catalog, flush(3, 0, 7, 1)), FlushOutcome::UnknownShard);
+    assert_eq!(propose(&catalog, flush(1, 10, 20, 1)), closed);
+    assert_eq!(propose(&catalog, flush(1, 0, 10, 1)), FlushOutcome::AlreadyApplied);
+    assert_eq!(propose(&catalog, flush(2, 0, 7, 1)), FlushOutcome::Applied);
+    assert_eq!(propose(&catalog, flush(3, 0, 7, 1)), FlushOutcome::UnknownShard);
     let view = catalog.read(|state| state.view(&[TenantId::single()]));
     assert_eq!(view.blocks(&TenantId::single()).count(), 2);
     assert_eq!(view.shards[&ShardId(2)].watermark, position(7));
@@ -176,8 +138,7 @@ fn logs_open_only_on_issued_replicas_of_known_shards() {
         replaces: None,
         request: RequestId([9; 16]),
     };
-    let response = catalog.propose(request(4, &[1]), AT).unwrap().response;
-    assert_eq!(response, OpenLogOutcome::UnknownShard);
+    assert_eq!(propose(&catalog, request(4, &[1])), OpenLogOutcome::UnknownShard);
     let refused = |replicas| catalog.propose(request(0, replicas), AT).unwrap_err();
     assert_eq!(refused(&[1, 2]), CommandError::UnknownReplica { replica: ReplicaId(2) });
     assert_eq!(refused(&[]).kind(), ErrorKind::Invalid);
@@ -193,8 +154,8 @@ fn a_replica_id_stays_with_its_disk() {
     };
     assert_eq!(issue(DiskId([5; 16]), other.clone()), ReplicaId(1));
     assert_eq!(issue(DiskId([6; 16]), other.clone()), ReplicaId(2));
-    let members = catalog.read(CatalogState::members);
-    assert_eq!(members.node_for_replica(ReplicaId(1)).unwrap().node, other);
+    let topology = catalog.read(CatalogState::topology);
+    assert_eq!(topology.node_for_replica(ReplicaId(1)).unwrap().node, other);
     let node = NodeId::parse("nobody").unwrap();
     let error = catalog
         .propose(IssueReplicaId { disk: DiskId([7; 16]), node, holds: None }, AT)
@@ -205,18 +166,15 @@ fn a_replica_id_stays_with_its_disk() {
 #[test]
 fn a_damaged_block_is_listed_and_left_out() {
     let catalog = catalog_with_open_shard();
-    commit(&catalog, flush(1, 0, 10, 1));
+    propose(&catalog, flush(1, 0, 10, 1));
     let tenant = TenantId::single();
     let object = ObjectKey::flush(ShardId(2), Incarnation(1), 10, 1);
     let request =
         |object| QuarantineBlock { object, tenant: TenantId::single(), reason: "é".repeat(600) };
-    let response = catalog.propose(request(object), AT).unwrap().response;
-    assert_eq!(response, QuarantineOutcome::Quarantined);
-    let response = catalog.propose(request(object), AT).unwrap().response;
-    assert_eq!(response, QuarantineOutcome::AlreadyQuarantined);
+    assert_eq!(propose(&catalog, request(object)), QuarantineOutcome::Quarantined);
+    assert_eq!(propose(&catalog, request(object)), QuarantineOutcome::AlreadyQuarantined);
     let unknown = ObjectKey::flush(ShardId(2), Incarnation(1), 11, 1);
-    let response = catalog.propose(request(unknown), AT).unwrap().response;
-    assert_eq!(response, QuarantineOutcome::UnknownBlock);
+    assert_eq!(propose(&catalog, request(unknown)), QuarantineOutcome::UnknownBlock);
     let view = catalog.read(|state| state.view(std::slice::from_ref(&tenant)));
     assert_eq!(view.blocks(&tenant).count(), 0);
     let damaged: Vec<_> = view.quarantined(&tenant).collect();
@@ -228,14 +186,14 @@ fn a_damaged_block_is_listed_and_left_out() {
 #[test]
 fn a_lifted_quarantine_is_forgotten_by_the_catalog_and_its_readers() {
     let catalog = catalog_with_open_shard();
-    commit(&catalog, flush(1, 0, 10, 1));
+    propose(&catalog, flush(1, 0, 10, 1));
     let tenant = TenantId::single();
     let object = ObjectKey::flush(ShardId(2), Incarnation(1), 10, 1);
     let quarantine =
         || QuarantineBlock { object, tenant: TenantId::single(), reason: "checksum".to_owned() };
     let lift = || LiftQuarantine { object, tenant: TenantId::single() };
     catalog.propose(quarantine(), AT).unwrap();
-    let mut reader = catalog.read(|state| state.view(&[]));
+    let reader = catalog.read(|state| state.view(&[]));
     let refused = catalog.propose(lift(), AT).unwrap_err();
     assert!(matches!(refused, CommandError::NotYet { .. }), "older releases would misread it");
     catalog.propose(RaiseFeatureLevel { to: FeatureLevel::QUARANTINE_LIFTING }, AT).unwrap();
@@ -244,44 +202,24 @@ fn a_lifted_quarantine_is_forgotten_by_the_catalog_and_its_readers() {
         listed.map(|(q, object)| (q.reason.clone(), object.key)).collect()
     });
     assert_eq!(listed, [("checksum".to_owned(), object)]);
-    assert_eq!(catalog.propose(lift(), AT).unwrap().response, LiftQuarantineOutcome::Lifted);
-    assert_eq!(
-        catalog.propose(lift(), AT).unwrap().response,
-        LiftQuarantineOutcome::NotQuarantined
-    );
+    assert_eq!(propose(&catalog, lift()), LiftQuarantineOutcome::Lifted);
+    assert_eq!(propose(&catalog, lift()), LiftQuarantineOutcome::NotQuarantined);
     assert_eq!(catalog.read(|state| state.quarantined().count()), 0);
-    let (revision, changes) =
-        catalog.read(|state| (state.revision(), state.changes_since(reader.revision).unwrap()));
-    let sent = decode_changes(&encode_changes(&changes)).unwrap();
-    assert_eq!(sent, changes);
-    reader.advance(revision, &sent);
+    let changes = catalog.read(|state| state.changes_since(reader.revision).unwrap());
+    assert_eq!(decode_changes(&encode_changes(&changes)).unwrap(), changes);
+    let reader = catalog.read(|state| follow(&reader, state, &[]));
     assert_eq!(reader, catalog.read(|state| state.view(&[])));
     assert_eq!(reader.blocks(&tenant).map(|(object, _)| object.key).collect::<Vec<_>>(), [object]);
     // Damaged again, it is quarantined again.
-    let response = catalog.propose(quarantine(), AT).unwrap().response;
-    assert_eq!(response, QuarantineOutcome::Quarantined);
+    assert_eq!(propose(&catalog, quarantine()), QuarantineOutcome::Quarantined);
 }
 
 #[test]
-fn flushes_list_exactly_what_covers_a_difference() {
+fn recent_flushes_include_those_of_earlier_logs() {
     let catalog = catalog_with_open_shard();
     for (from, through) in [(0, 10), (10, 15), (15, 40)] {
-        commit(&catalog, flush(1, from, through, 7));
+        propose(&catalog, flush(1, from, through, 7));
     }
-    let flushes = |after, through| {
-        catalog.read(|state| {
-            let objects = state.flushes(ShardId(2), Incarnation(1), after, through)?;
-            Some(objects.iter().map(|object| object.through.index).collect::<Vec<_>>())
-        })
-    };
-    assert_eq!(flushes(10, 40), Some(vec![15, 40]));
-    assert_eq!(flushes(0, 15), Some(vec![10, 15]));
-    assert_eq!(flushes(15, 15), Some(vec![]));
-    assert_eq!(flushes(12, 40), None);
-    assert_eq!(flushes(10, 39), None);
-    assert_eq!(flushes(40, 50), None);
-    assert_eq!(flushes(40, 10), None);
-    assert_eq!(flushes(u64::MAX, 0), None);
     // The leader of a later log needs the filters of these flushes, too.
     let listed =
         catalog.read(|state| state.recent_flushes(ShardId(2), Incarnation(2), |_| true, 9));
@@ -291,7 +229,7 @@ fn flushes_list_exactly_what_covers_a_difference() {
 #[test]
 fn an_orphan_is_dead_only_when_it_can_never_be_registered() {
     let catalog = catalog_with_open_shard();
-    commit(&catalog, flush(1, 0, 10, 1));
+    propose(&catalog, flush(1, 0, 10, 1));
     let liveness = |shard, incarnation, through, random| {
         let key = ObjectKey::flush(ShardId(shard), Incarnation(incarnation), through, random);
         catalog.read(|state| state.liveness(&key))
@@ -329,8 +267,32 @@ fn an_object_takes_little_room() {
         flush.object.tenants[0].length = 50 << 20;
         flush.object.tenants[0].spans = 250_000;
         flush.object.tenants[0].traces = 12_500;
-        assert_eq!(commit(&catalog, flush), FlushOutcome::Applied);
+        assert_eq!(propose(&catalog, flush), FlushOutcome::Applied);
     }
     let each = (catalog.read(CatalogState::encode).len() - empty) / usize::try_from(count).unwrap();
     assert!(each <= 256, "{each} bytes an object");
+}
+
+#[test]
+fn entries_in_two_flushes_and_beyond_the_watermark_are_noticed() {
+    let (catalog, shard) = (catalog_with_open_shard(), ShardId(2));
+    propose(&catalog, flush(1, 0, 5, 0));
+    propose(&catalog, flush(1, 5, 9, 0));
+    let view = catalog.read(|state| state.view(&[]));
+    assert_eq!((view.shards[&shard].watermark.index, view.invariant_violations()), (9, vec![]));
+
+    // No command breaks an invariant, so the stray flush comes from another catalog.
+    let key = |through| ObjectKey::flush(shard, Incarnation(1), through, 0);
+    let violations_with = |from, through| {
+        let (other, mut view) = (catalog_with_open_shard(), view.clone());
+        propose(&other, flush(1, 0, from, 0));
+        propose(&other, flush(1, from, through, 0));
+        propose(&other, DropBlocks { objects: vec![key(from)], blocks: Vec::new() });
+        view.add_page(other.read(|state| state.view(&[])));
+        view.invariant_violations()
+    };
+    let overlap = |first, second| InvariantViolation::Overlap { shard, first, second };
+    assert_eq!(violations_with(3, 7), [overlap(key(5), key(7)), overlap(key(7), key(9))]);
+    let beyond = InvariantViolation::BeyondWatermark { shard, object: key(12), watermark: 9 };
+    assert_eq!(violations_with(9, 12), [beyond]);
 }

@@ -8,6 +8,7 @@ use clew_model::{TenantId, UnixNanos};
 use proptest::prelude::*;
 
 use self::model::*;
+use crate::fixtures::follow;
 
 /// Every entry that the lost catalog had is read, and once unless the report says otherwise. What
 /// it had not registered may be read, too: it was committed to a log and uploaded.
@@ -74,7 +75,6 @@ proptest! {
         gone in any::<prop::sample::Index>(),
     ) {
         let mut model = RestoreModel::new();
-        model.backup = Some(model.state.clone());
         for length in &lengths {
             model.flush(ShardId(0), *length, 0);
         }
@@ -123,7 +123,6 @@ proptest! {
 #[test]
 fn a_restore_without_data_loss_needs_no_confirmation() {
     let mut model = RestoreModel::new();
-    model.backup = Some(model.state.clone());
     for round in 0..6 {
         for shard in 0..SHARDS {
             model.flush(ShardId(shard), 3 + round, round);
@@ -151,7 +150,6 @@ fn assert_restore_is_exact(model: &RestoreModel) {
 #[test]
 fn an_uncommitted_job_is_doubtful_once_its_inputs_are_deleted() {
     let mut model = RestoreModel::new();
-    model.backup = Some(model.state.clone());
     model.flush(ShardId(0), 4, 0);
     model.merge(ShardId(0), 1, 1, MergeStage::Stops);
     model.merge(ShardId(0), 1, 1, MergeStage::Commits);
@@ -167,12 +165,11 @@ fn an_uncommitted_job_is_doubtful_once_its_inputs_are_deleted() {
 fn outputs_of_a_failed_job_look_like_partly_remerged_ones() {
     let history = |dies: bool| {
         let mut model = RestoreModel::new();
-        model.backup = Some(model.state.clone());
         model.flush(ShardId(0), 4, 0);
         if dies {
             model.merge(ShardId(0), 1, 2, MergeStage::Dies);
             // A no-op, at the revision at which the other history commits.
-            model.apply(CatalogCommand::ForgetGaps(ForgetGaps { shard: None }));
+            model.apply(ForgetGaps { shard: None });
         } else {
             model.merge(ShardId(0), 1, 2, MergeStage::Commits);
         }
@@ -210,7 +207,7 @@ fn merge_through_deleted_intermediate(outputs: u64) -> RestoreModel {
     let mut model = RestoreModel::new();
     model.flush(ShardId(0), 6, 0);
     model.merge(ShardId(0), 1, outputs, MergeStage::Commits);
-    model.backup = Some(model.state.clone());
+    model.backup = model.state.clone();
     model.merge(ShardId(0), 1, 1, MergeStage::Commits);
     let made = model.last_object();
     model.merge_these(ShardId(0), vec![made], 1, MergeStage::Deletes);
@@ -231,7 +228,7 @@ fn a_merge_through_a_deleted_intermediate_is_not_a_gap() {
 fn a_lost_object_is_a_gap_even_if_its_sibling_was_merged() {
     let mut model = merge_through_deleted_intermediate(2);
     // One of the two outputs of the job was merged again, and the other is lost.
-    let backup = model.backup.clone().unwrap();
+    let backup = model.backup.clone();
     model.bucket.retain(|key, _| backup.object(key).is_none());
     let restored = model.restored();
     // It is unknown which one, so both are reported.
@@ -244,7 +241,7 @@ fn a_lost_object_is_a_gap_even_if_later_ones_were_merged() {
     model.flush(ShardId(0), 3, 0);
     model.merge(ShardId(0), 1, 1, MergeStage::Commits);
     model.flush(ShardId(0), 3, 0);
-    model.backup = Some(model.state.clone());
+    model.backup = model.state.clone();
     let lost = model.last_object();
     // Merges flushes from before and after the backup through a deleted intermediate.
     model.flush(ShardId(0), 5, 0);
@@ -262,7 +259,6 @@ fn a_lost_object_is_a_gap_even_if_later_ones_were_merged() {
 #[test]
 fn a_partly_lost_merge_is_read_from_both_sides_and_reported() {
     let mut model = RestoreModel::new();
-    model.backup = Some(model.state.clone());
     model.flush(ShardId(0), 5, 0);
     model.flush(ShardId(0), 5, 0);
     model.merge(ShardId(0), 2, 2, MergeStage::Commits);
@@ -281,7 +277,7 @@ fn a_partly_lost_merge_is_read_from_both_sides_and_reported() {
 fn an_object_of_the_backup_that_is_gone_is_named_with_its_times() {
     let mut model = RestoreModel::new();
     model.flush(ShardId(1), 5, 0);
-    model.backup = Some(model.state.clone());
+    model.backup = model.state.clone();
     let key = *model.bucket.keys().next().unwrap();
     model.bucket.clear();
     let restored = model.restored();
@@ -294,9 +290,8 @@ fn an_object_of_the_backup_that_is_gone_is_named_with_its_times() {
 #[test]
 fn an_object_that_cannot_be_read_is_a_gap_and_is_not_collected() {
     let mut model = RestoreModel::new();
-    model.backup = Some(model.state.clone());
     model.flush(ShardId(0), 5, 0);
-    let base = model.backup.clone().unwrap();
+    let base = model.backup.clone();
     let mut listing = model.listing(Some(&base));
     let found = listing.found.remove(0);
     listing.unreadable.push((found.object.key, "checksum mismatch".to_owned()));
@@ -308,7 +303,7 @@ fn an_object_that_cannot_be_read_is_a_gap_and_is_not_collected() {
         report_leadership(&mut state, ShardId(shard), LogPosition::default());
     }
     assert!(state.deletion_blocker().unwrap().contains(&found.object.key.to_string()));
-    propose(&mut state, CatalogCommand::ForgetGaps(ForgetGaps { shard: None }));
+    propose(&mut state, ForgetGaps { shard: None }).unwrap();
     assert_eq!(state.deletion_blocker(), None);
 }
 
@@ -331,16 +326,11 @@ fn a_bucket_without_objects_needs_the_number_of_shards() {
     assert!(CatalogView::decode(&guessed.state.view(&[]).encode()).unwrap().map_guessed);
 }
 
-fn propose(state: &mut CatalogState, command: CatalogCommand) -> CommandOutcome {
-    let index = state.revision() + 1;
-    state.apply(index, &command.encode(next_timestamp(state)))
-}
-
 fn report_leadership(
     state: &mut CatalogState,
     shard: ShardId,
     flushed: LogPosition,
-) -> CommandOutcome {
+) -> LeadershipOutcome {
     let incarnation = state.shard_log(shard).unwrap().incarnation;
     let lead = ShardLeadership {
         term: 9,
@@ -349,17 +339,14 @@ fn report_leadership(
         voters: vec![ReplicaId(1)],
         learners: vec![],
     };
-    propose(
-        state,
-        CatalogCommand::ReportLeadership(ReportLeadership { shard, incarnation, lead, flushed }),
-    )
+    propose(state, ReportLeadership { shard, incarnation, lead, flushed }).unwrap()
 }
 
 #[test]
 fn a_log_purged_beyond_the_backup_waits_until_the_gap_is_accepted() {
     let mut model = RestoreModel::new();
     model.flush(ShardId(0), 5, 0);
-    model.backup = Some(model.state.clone());
+    model.backup = model.state.clone();
     model.flush(ShardId(0), 7, 0);
     // The object of the second flush is lost with the catalog.
     model.bucket.retain(|_, stored| stored.found.object.from == 0);
@@ -368,10 +355,7 @@ fn a_log_purged_beyond_the_backup_waits_until_the_gap_is_accepted() {
     let mut state = restored.state;
     let (shard, incarnation) = (ShardId(0), Incarnation(1));
     let flushed = LogPosition { term: 1, leader: 1, index: 12 };
-    assert_eq!(
-        report_leadership(&mut state, shard, flushed),
-        CommandOutcome::Lead(LeadershipOutcome::Noted)
-    );
+    assert_eq!(report_leadership(&mut state, shard, flushed), LeadershipOutcome::Noted);
     let log = state.shard_log(shard).unwrap();
     assert_eq!((log.ahead, log.watermark.index, log.awaits_leader), (Some(flushed), 5, false));
     assert_eq!(log.placed, [ReplicaId(1)]);
@@ -380,22 +364,21 @@ fn a_log_purged_beyond_the_backup_waits_until_the_gap_is_accepted() {
     // A replica that has not heard of the last purge does not hide it.
     report_leadership(&mut state, shard, LogPosition { index: 5, ..flushed });
     assert_eq!(state.shard_log(shard).unwrap().ahead, Some(flushed));
-    let accept = CatalogCommand::AcceptGap(AcceptGap { shard, incarnation });
+    let accept = AcceptGap { shard, incarnation };
     let view = state.view(&[]);
-    assert_eq!(propose(&mut state, accept.clone()), CommandOutcome::Gap(GapOutcome::Done));
-    assert_eq!(propose(&mut state, accept), CommandOutcome::Gap(GapOutcome::None));
+    assert_eq!(propose(&mut state, accept), Ok(GapOutcome::Done));
+    assert_eq!(propose(&mut state, accept), Ok(GapOutcome::None));
     let log = state.shard_log(shard).unwrap();
     assert_eq!((log.ahead, log.watermark), (None, flushed));
-    let mut followed = view;
-    followed.advance(state.revision(), &state.changes_since(followed.revision).unwrap());
+    let followed = follow(&view, &state, &[]);
     assert_eq!(followed, state.view(&[]));
     assert_eq!(CatalogView::decode(&followed.encode()).unwrap().gaps, followed.gaps);
     let gap = &followed.gaps[0];
     assert_eq!((gap.shard, gap.incarnation, gap.from, gap.through), (shard, incarnation, 5, 12));
     assert_eq!(gap.to_string(), "shard 0, incarnation 1: entries 6 to 12");
-    propose(&mut state, CatalogCommand::ForgetGaps(ForgetGaps { shard: Some(ShardId(1)) }));
+    propose(&mut state, ForgetGaps { shard: Some(ShardId(1)) }).unwrap();
     assert_eq!(state.gaps().len(), 1);
-    propose(&mut state, CatalogCommand::ForgetGaps(ForgetGaps { shard: Some(shard) }));
+    propose(&mut state, ForgetGaps { shard: Some(shard) }).unwrap();
     assert_eq!(state.gaps(), []);
 }
 
@@ -406,7 +389,7 @@ fn entries_that_are_flushed_again_are_not_lost() {
     for is_raised_before in [true, false] {
         let mut model = RestoreModel::new();
         if is_raised_before {
-            model.apply(CatalogCommand::RaiseFeatureLevel(RaiseFeatureLevel { to }));
+            model.apply(RaiseFeatureLevel { to });
         }
         report_leadership(&mut model.state, shard, LogPosition { term: 1, leader: 1, index: 4 });
         model.flush(shard, 3, 0);
@@ -414,9 +397,9 @@ fn entries_that_are_flushed_again_are_not_lost() {
         model.flush(shard, 2, 0);
         // Below the level, the catalog must stay the same as that of the earlier release.
         assert_eq!(model.state.deletion_blocker().is_none(), is_raised_before);
-        model.apply(CatalogCommand::RaiseFeatureLevel(RaiseFeatureLevel { to }));
-        let outcome = model.apply(CatalogCommand::AcceptGap(AcceptGap { shard, incarnation }));
-        assert_eq!(outcome, CommandOutcome::Gap(GapOutcome::None));
+        model.apply(RaiseFeatureLevel { to });
+        let outcome = model.apply(AcceptGap { shard, incarnation });
+        assert_eq!(outcome, GapOutcome::None);
         assert_eq!(model.state.shard_log(shard).unwrap().watermark.index, 5);
         assert_eq!((model.state.gaps(), model.state.deletion_blocker()), (&[][..], None));
     }
@@ -425,16 +408,15 @@ fn entries_that_are_flushed_again_are_not_lost() {
 #[test]
 fn logs_disks_and_shards_newer_than_the_backup_are_adopted() {
     let mut model = RestoreModel::new();
-    model.backup = Some(model.state.clone());
     // After the backup: another disk, a shard opened anew, more shards.
     let node = NodeId::parse("node-0").unwrap();
     let disk = DiskId([2; 16]);
     let issue = |disk, holds| {
         let node = node.clone();
-        CatalogCommand::IssueReplicaId(IssueReplicaId { disk, node, holds })
+        IssueReplicaId { disk, node, holds }
     };
-    assert_eq!(model.apply(issue(disk, None)), CommandOutcome::Replica(ReplicaId(2)));
-    model.apply(CatalogCommand::AddGeneration(AddGeneration { after: 1, shard_count: 4 }));
+    assert_eq!(model.apply(issue(disk, None)), ReplicaId(2));
+    model.apply(AddGeneration { after: 1, shard_count: 4 });
     model.open(ShardId(1));
     model.open(ShardId(3));
     model.flush(ShardId(3), 4, 0);
@@ -446,41 +428,34 @@ fn logs_disks_and_shards_newer_than_the_backup_are_adopted() {
     assert_eq!(state.shard_log(ShardId(2)).unwrap().incarnation, Incarnation(0));
     // A disk keeps the ID of its logs; another one does not get it.
     let refused = propose(&mut state, issue(disk, Some(ReplicaId(1))));
-    assert!(
-        matches!(refused, CommandOutcome::Refused(CommandError::Invalid { .. })),
-        "{refused:?}"
-    );
+    assert!(matches!(refused, Err(CommandError::Invalid { .. })), "{refused:?}");
     let kept = propose(&mut state, issue(disk, Some(ReplicaId(2))));
-    assert_eq!(kept, CommandOutcome::Replica(ReplicaId(2)));
-    let CommandOutcome::Replica(fresh) = propose(&mut state, issue(DiskId([3; 16]), None)) else {
-        panic!("no replica")
-    };
+    assert_eq!(kept, Ok(ReplicaId(2)));
+    let fresh = propose(&mut state, issue(DiskId([3; 16]), None)).unwrap();
     assert!(fresh.0 > 1_000, "{fresh} may have been issued after the backup");
     // A later log is accepted. An earlier one and an impossible one are refused.
     let claim = |shard: u32, incarnation: u64| {
         let (shard, incarnation) = (ShardId(shard), Incarnation(incarnation));
-        CatalogCommand::ClaimLog(ClaimLog { shard, incarnation, replica: ReplicaId(2) })
+        ClaimLog { shard, incarnation, replica: ReplicaId(2) }
     };
-    let claimed = CommandOutcome::Claim(ClaimLogOutcome::Claimed);
+    let claimed = Ok(ClaimLogOutcome::Claimed);
     assert_eq!(propose(&mut state, claim(1, 3)), claimed);
     assert_eq!(propose(&mut state, claim(1, 3)), claimed);
     assert_eq!(state.shard_log(ShardId(1)).unwrap().incarnation, Incarnation(3));
-    let closed = CommandOutcome::Claim(ClaimLogOutcome::Closed { current: Incarnation(3) });
+    let closed = Ok(ClaimLogOutcome::Closed { current: Incarnation(3) });
     assert_eq!(propose(&mut state, claim(1, 2)), closed);
-    let unknown = CommandOutcome::Claim(ClaimLogOutcome::UnknownShard);
+    let unknown = Ok(ClaimLogOutcome::UnknownShard);
     assert_eq!(propose(&mut state, claim(1, u64::MAX)), unknown);
     assert_eq!(propose(&mut state, claim(9, 1)), unknown);
     // Once the shard has a leader, its log can no longer be replaced by a claim.
     report_leadership(&mut state, ShardId(1), LogPosition::default());
     let closed = propose(&mut state, claim(1, 5));
-    assert!(matches!(closed, CommandOutcome::Claim(ClaimLogOutcome::Closed { .. })), "{closed:?}");
+    assert!(matches!(closed, Ok(ClaimLogOutcome::Closed { .. })), "{closed:?}");
     // New incarnations are beyond all that the lost catalog can have issued.
     let replaces = Some(Incarnation(3));
     let (shard, replicas, request) = (ShardId(1), vec![ReplicaId(2)], RequestId([77; 16]));
     let open = OpenShardLog { shard, replicas, replaces, request };
-    let CommandOutcome::Open(OpenLogOutcome::Opened { incarnation }) =
-        propose(&mut state, CatalogCommand::OpenShardLog(open))
-    else {
+    let Ok(OpenLogOutcome::Opened { incarnation }) = propose(&mut state, open) else {
         panic!("not opened")
     };
     assert!(incarnation.0 > 1_000);
@@ -491,15 +466,15 @@ fn a_tenant_that_was_removed_does_not_come_back_with_a_merge_that_began_before()
     let mut model = RestoreModel::new();
     model.flush(ShardId(0), 5, 0);
     let tenant = TenantId::parse("anvil").unwrap();
-    model.backup = Some(model.state.clone());
+    model.backup = model.state.clone();
     model.merge(ShardId(0), 1, 1, MergeStage::Stops);
     // The backup knows of the removal, the job began before it.
     let job = model.state.jobs().next().unwrap().job;
     let mut base = model.state.clone();
     let remove = RemoveTenant { tenant: tenant.clone(), request: RequestId([9; 16]) };
-    propose(&mut base, CatalogCommand::RemoveTenant(remove));
+    propose(&mut base, remove).unwrap();
     assert!(base.deletions().next_back().unwrap().id.0 > job.0);
-    model.backup = Some(base);
+    model.backup = base;
     let restored = model.restored();
     assert_eq!(restored.state.view(&[]).blocks(&tenant).count(), 0);
 }

@@ -3,8 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use clew_catalog::*;
-use clew_model::{TenantId, UnixNanos};
+use clew_model::UnixNanos;
 use proptest::prelude::*;
+
+use crate::fixtures::*;
 
 pub(crate) const SHARDS: u32 = 2;
 
@@ -25,43 +27,28 @@ pub(crate) struct RestoreModel {
     pub(crate) state: CatalogState,
     pub(crate) bucket: BTreeMap<ObjectKey, StoredObject>,
     pub(crate) random: u64,
-    pub(crate) backup: Option<CatalogState>,
+    pub(crate) backup: CatalogState,
 }
 
 pub(crate) fn next_timestamp(state: &CatalogState) -> UnixNanos {
     UnixNanos(state.now().0 + 1)
 }
 
+pub(crate) fn propose<R: CatalogRequest>(
+    state: &mut CatalogState,
+    request: R,
+) -> Result<R::Response, CommandError> {
+    R::response(apply_at(state, &request.into_command(), next_timestamp(state)))
+}
+
 impl RestoreModel {
     pub(crate) fn new() -> RestoreModel {
-        let mut model = RestoreModel {
-            state: CatalogState::new(),
-            bucket: BTreeMap::new(),
-            random: 0,
-            backup: None,
-        };
-        let node = NodeId::parse("node-0").unwrap();
-        let create = CreateCluster { cluster: ClusterId([1; 16]), shard_count: SHARDS };
-        model.apply(CatalogCommand::CreateCluster(create));
-        model.apply(CatalogCommand::RegisterNode(RegisterNode {
-            node: node.clone(),
-            addr: "127.0.0.1:9095".to_owned(),
-            zone: String::new(),
-            capacity: 1,
-            roles: RoleSet::ALL,
-            features: FeatureRange::SUPPORTED,
-        }));
-        let disk = DiskId([1; 16]);
-        model.apply(CatalogCommand::IssueReplicaId(IssueReplicaId { disk, node, holds: None }));
-        for shard in 0..SHARDS {
-            model.open(ShardId(shard));
-        }
-        model
+        let state = catalog_with_open_logs(SHARDS);
+        RestoreModel { backup: state.clone(), state, bucket: BTreeMap::new(), random: 0 }
     }
 
-    pub(crate) fn apply(&mut self, command: CatalogCommand) -> CommandOutcome {
-        let index = self.state.revision() + 1;
-        self.state.apply(index, &command.encode(next_timestamp(&self.state)))
+    pub(crate) fn apply<R: CatalogRequest>(&mut self, request: R) -> R::Response {
+        propose(&mut self.state, request).unwrap()
     }
 
     pub(crate) fn next_random(&mut self) -> u64 {
@@ -74,20 +61,8 @@ impl RestoreModel {
         let request = RequestId([u8::try_from(self.next_random() % 250).unwrap() + 1; 16]);
         let replicas = vec![ReplicaId(1)];
         let open = OpenShardLog { shard, replicas, replaces, request };
-        let outcome = self.apply(CatalogCommand::OpenShardLog(open));
-        assert!(
-            matches!(outcome, CommandOutcome::Open(OpenLogOutcome::Opened { .. })),
-            "{outcome:?}"
-        );
-    }
-
-    pub(crate) fn store(
-        &mut self,
-        object: &ObjectMeta,
-        found: DiscoveredObject,
-        entries: BTreeSet<LogEntryId>,
-    ) {
-        self.bucket.insert(object.key, StoredObject { found, entries });
+        let outcome = self.apply(open);
+        assert!(matches!(outcome, OpenLogOutcome::Opened { .. }), "{outcome:?}");
     }
 
     /// Flushes `length` entries. If `orphan` is not zero, a deposed leader first uploads an object
@@ -100,28 +75,17 @@ impl RestoreModel {
                 continue;
             }
             let through = from + length;
-            let random = self.next_random();
-            let object = ObjectMeta {
-                key: ObjectKey::flush(shard, log.incarnation, through, random),
-                size: 100,
-                from,
-                through: LogPosition { term: 1, leader: 1, index: through },
-                level: 0,
-                created_at: UnixNanos(0),
-                data_at: UnixNanos(7),
-                revision: 0,
-                tenants: vec![block(length)],
-            };
+            let key = ObjectKey::flush(shard, log.incarnation, through, self.next_random());
+            let object = ObjectMeta { data_at: UnixNanos(7), ..object(key, from, blocks(length)) };
             let mut described = object.clone();
             described.through = LogPosition { index: through, ..LogPosition::default() };
             let (replaces, covers) = Default::default();
             let found =
                 DiscoveredObject { object: described, replaces, covers, merge_output_count: 0 };
             let entries = (from + 1..=through).map(|n| (shard, log.incarnation, n)).collect();
-            self.store(&object, found, entries);
+            self.bucket.insert(object.key, StoredObject { found, entries });
             if registers {
-                let outcome = self.apply(CatalogCommand::CommitFlush(CommitFlush { object }));
-                assert_eq!(outcome, CommandOutcome::Flush(FlushOutcome::Applied));
+                assert_eq!(self.apply(CommitFlush { object }), FlushOutcome::Applied);
             }
         }
     }
@@ -151,11 +115,7 @@ impl RestoreModel {
             request,
             expires_at: UnixNanos(0),
         };
-        let CommandOutcome::Job(JobOutcome::Begun { job }) =
-            self.apply(CatalogCommand::BeginJob(begin))
-        else {
-            return;
-        };
+        let JobOutcome::Begun { job } = self.apply(begin) else { return };
         let arrived = inputs.iter().map(|key| self.state.object(key).unwrap().data_at).max();
         let mut entries = BTreeSet::new();
         let mut covers = Vec::new();
@@ -176,18 +136,9 @@ impl RestoreModel {
             let part =
                 entries.iter().zip(0u64..).filter(|(_, position)| position % outputs == number);
             let part: BTreeSet<LogEntryId> = part.map(|(entry, _)| *entry).collect();
-            let random = self.next_random();
-            let object = ObjectMeta {
-                key: ObjectKey::compacted(shard, job, random),
-                size: 100,
-                from: 0,
-                through: LogPosition::default(),
-                level: 1,
-                created_at: UnixNanos(0),
-                data_at: arrived.unwrap(),
-                revision: 0,
-                tenants: vec![block(part.len() as u64)],
-            };
+            let key = ObjectKey::compacted(shard, job, self.next_random());
+            let object = object(key, 0, blocks(part.len() as u64));
+            let object = ObjectMeta { data_at: arrived.unwrap(), ..object };
             let is_last = number + 1 == outputs;
             let found = DiscoveredObject {
                 object: object.clone(),
@@ -198,28 +149,18 @@ impl RestoreModel {
             if is_last && how == MergeStage::Dies {
                 break;
             }
-            self.store(&object, found, part);
+            self.bucket.insert(object.key, StoredObject { found, entries: part });
             made.push(object);
         }
         if how == MergeStage::Commits || how == MergeStage::Deletes {
-            let (kept, removed) = (vec![], vec![]);
-            let commit = CommitJob {
-                job,
-                outputs: made,
-                kept,
-                removed,
-                sampled: std::time::Duration::ZERO,
-                orphan_check: None,
-            };
-            let outcome = self.apply(CatalogCommand::CommitJob(commit));
-            assert_eq!(outcome, CommandOutcome::Job(JobOutcome::Committed));
+            assert_eq!(self.apply(job_commit(job, made)), JobOutcome::Committed);
         }
         if how == MergeStage::Deletes {
             let dead: Vec<ObjectKey> = self.state.dead().map(|dead| dead.object.key).collect();
             for key in &dead {
                 self.bucket.remove(key);
             }
-            self.apply(CatalogCommand::ConfirmDeleted(ConfirmDeleted { objects: dead }));
+            self.apply(ConfirmDeleted { objects: dead });
         }
     }
 
@@ -244,7 +185,7 @@ impl RestoreModel {
     }
 
     pub(crate) fn restored(&self) -> RestoredCatalog {
-        let base = self.backup.clone().unwrap();
+        let base = self.backup.clone();
         let listing = self.listing(Some(&base));
         restore(Ok(base), &listing, next_timestamp(&self.state)).unwrap()
     }
@@ -267,20 +208,8 @@ impl RestoreModel {
     }
 }
 
-pub(crate) fn block(spans: u64) -> TenantBlock {
-    TenantBlock {
-        tenant: TenantId::parse("anvil").unwrap(),
-        offset: 0,
-        length: 100,
-        tail_length: 10,
-        min_time: UnixNanos(5),
-        max_time: UnixNanos(9),
-        spans,
-        traces: 1,
-        splits: 0,
-        ids: None,
-        logs: None,
-    }
+fn blocks(spans: u64) -> Vec<TenantBlock> {
+    vec![TenantBlock { spans, ..block(tenant(0), 5, 9) }]
 }
 
 /// How far a compaction gets.
@@ -322,7 +251,6 @@ pub(crate) fn any_step() -> impl Strategy<Value = RestoreStep> {
 
 pub(crate) fn run_steps(steps: &[RestoreStep]) -> RestoreModel {
     let mut model = RestoreModel::new();
-    model.backup = Some(model.state.clone());
     for step in steps {
         match *step {
             RestoreStep::Flush(shard, length, orphan) => {
@@ -332,7 +260,7 @@ pub(crate) fn run_steps(steps: &[RestoreStep]) -> RestoreModel {
                 model.merge(ShardId(shard), count, outputs, how);
             }
             RestoreStep::Reopen(shard) => model.open(ShardId(shard)),
-            RestoreStep::BackUp => model.backup = Some(model.state.clone()),
+            RestoreStep::BackUp => model.backup = model.state.clone(),
         }
     }
     model
