@@ -8,17 +8,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clew_proto::metastore::v1::catalog_service_server::{CatalogService, CatalogServiceServer};
-use clew_proto::metastore::v1::member_service_client::MemberServiceClient;
-use clew_proto::metastore::v1::{
-    BackupRequest, BackupResponse, HelloRequest, RestoreRequest, RestoreResponse,
-};
+use clew_proto::metastore::v1::{BackupRequest, BackupResponse, RestoreRequest, RestoreResponse};
 use clew_raft::GroupId;
-use clew_runtime::{Deps, ServiceError};
+use clew_runtime::Deps;
 use futures::future::BoxFuture;
 use futures::future::join_all;
 use tokio::sync::watch;
 use tonic::{Request, Response, Status};
 
+use crate::bootstrap::hello;
 use crate::leader::is_forwarded;
 use crate::member::{Metastore, MetastoreDeps};
 use crate::restore::{
@@ -28,9 +26,6 @@ use crate::{MetastoreConfig, MetastoreError};
 
 /// The interval for polling the bucket and the other members.
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
-
-/// The timeout of a `Hello` call.
-const HELLO_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The number of failed checks after which it logs what it is waiting for; after that, it logs
 /// every so many checks.
@@ -134,10 +129,8 @@ impl AwaitingRestore {
         let MetastoreDeps { members, addr, .. } = &self.0.parts;
         let others = members.iter().filter(|member| *member != addr);
         let hellos = join_all(others.map(|other| async move {
-            let mut client = MemberServiceClient::new(self.0.parts.pool.get(other).ok()?);
-            let hello = client.hello(HelloRequest {});
-            let hello = self.0.source.deps.clock.timeout(HELLO_TIMEOUT, hello).await?.ok()?;
-            hello.into_inner().belongs.then(|| other.clone())
+            let hello = hello(&self.0.parts.pool, &self.0.source.deps.clock, other).await.ok()?;
+            hello.belongs.then(|| other.clone())
         }));
         hellos.await.into_iter().flatten().next()
     }
@@ -175,16 +168,13 @@ async fn run_detached(
     deps: &Deps,
     work: impl Future<Output = Result<RestoreResponse, MetastoreError>> + Send + 'static,
 ) -> Result<Response<RestoreResponse>, Status> {
-    let done = deps.tasks.run(work).await.map_err(MetastoreError::from);
-    let done = done.and_then(|done| done);
-    done.map(Response::new).map_err(|error| Status::from(ServiceError::from(error)))
+    Ok(Response::new(deps.tasks.run(work).await.map_err(MetastoreError::from)??))
 }
 
 #[tonic::async_trait]
 impl CatalogService for AwaitingRestore {
     async fn backup(&self, _: Request<BackupRequest>) -> Result<Response<BackupResponse>, Status> {
-        let error = MetastoreError::NoBackup("this member has no catalog".to_owned());
-        Err(Status::from(ServiceError::from(error)))
+        Err(MetastoreError::NoBackup("this member has no catalog".to_owned()).into())
     }
 
     async fn restore(
@@ -213,18 +203,14 @@ impl Metastore {
             let message = "this member already has a catalog, so there is nothing to restore";
             return Err(MetastoreError::HasCatalog(message.to_owned()));
         }
-        if inner
-            .deps
-            .clock
-            .timeout(LEADER_TIMEOUT, inner.read_barrier())
-            .await
-            .is_some_and(|c| c.is_ok())
-        {
+        if let Some(Ok(())) = inner.deps.clock.timeout(LEADER_TIMEOUT, inner.read_barrier()).await {
             let message = "the metastore has a leader and a majority, so there is nothing to \
                            recover";
             return Err(MetastoreError::HasCatalog(message.to_owned()));
         }
-        let others = self.initialized_peers().await;
+        let members = self.greet_others().await.into_iter();
+        let others =
+            Vec::from_iter(members.filter_map(|(addr, hello)| hello.ok()?.belongs.then_some(addr)));
         if !others.is_empty() {
             let message = format!(
                 "{} still has its log: bring the majority back, or empty its disk first",
@@ -232,7 +218,7 @@ impl Metastore {
             );
             return Err(MetastoreError::HasCatalog(message));
         }
-        let mut own = inner.group.with_state(|machine| machine.state.clone());
+        let mut own = inner.inspect(|state| state.clone());
         // Nobody is left who knows whether these were committed, but clients may have got responses
         // for them.
         for (index, command) in inner.group.unapplied().await? {
@@ -261,17 +247,13 @@ impl CatalogService for Metastore {
         &self,
         request: Request<BackupRequest>,
     ) -> Result<Response<BackupResponse>, Status> {
-        let is_forwarded = is_forwarded(request.metadata());
-        let made = async {
-            match self.0.is_leader() {
-                true => self.back_up().await,
-                false if is_forwarded => Err(MetastoreError::NotLeader),
-                false => self.0.forward_backup().await,
+        Ok(Response::new(match self.0.is_leader() {
+            true => self.back_up().await?,
+            false if is_forwarded(request.metadata()) => {
+                return Err(MetastoreError::NotLeader.into());
             }
-        };
-        let made =
-            made.await.map_err(|error: MetastoreError| Status::from(ServiceError::from(error)));
-        made.map(Response::new)
+            false => self.0.forward_backup().await?,
+        }))
     }
 
     async fn restore(

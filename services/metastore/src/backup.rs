@@ -94,13 +94,15 @@ impl Metastore {
                 found
             }
         };
-        let (revision, requested, incarnation) = inner.group.with_state(|machine| {
-            let state = &machine.state;
+        let (revision, requested, incarnation) = inner.inspect(|state| {
             let deletion = state.deletions().next_back().map_or(0, |deletion| deletion.id.0);
             (state.revision(), deletion.max(state.settings_revision()), state.last_incarnation())
         });
         if revision <= last.revision {
-            self.record_backup(last.revision, revision);
+            if revision == last.revision {
+                let now = inner.deps.clock.now_unix().as_seconds();
+                inner.backups.timestamp.set(i64::try_from(now).unwrap_or(i64::MAX));
+            }
             return Ok(());
         }
         let now = inner.deps.clock.monotonic();
@@ -114,13 +116,6 @@ impl Metastore {
         Ok(())
     }
 
-    fn record_backup(&self, backup: u64, own: u64) {
-        if backup == own {
-            let now = self.0.deps.clock.now_unix().as_seconds();
-            self.0.backups.timestamp.set(i64::try_from(now).unwrap_or(i64::MAX));
-        }
-    }
-
     /// Makes a backup, on the leader.
     pub(crate) async fn back_up(&self) -> Result<BackupResponse, MetastoreError> {
         self.write_backup(false).await
@@ -131,7 +126,7 @@ impl Metastore {
         // A leader that was replaced must not believe that it backs up the current catalog.
         inner.group.read_index().await?;
         // A copy shares the objects: applying must not wait until everything is encoded.
-        let state = inner.group.with_state(|machine| machine.state.clone());
+        let state = inner.inspect(|state| state.clone());
         let (revision, at) = (state.revision(), inner.deps.clock.now_unix());
         let incarnation = Some(state.last_incarnation());
         // Until an operator has accepted a restore, any earlier backup may still be needed.
@@ -178,7 +173,7 @@ impl Metastore {
             self.0.bucket.delete(&key.to_string()).await?;
             tracing::info!(%key, deletion = before.0, "deleted a backup that may have deleted names");
         }
-        self.propose(ConfirmBackupsPruned { before }).await
+        self.0.propose(ConfirmBackupsPruned { before }, true).await
     }
 
     /// Deletes all but the newest of the backups of these revisions.

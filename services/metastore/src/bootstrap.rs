@@ -11,10 +11,11 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use clew_model::ErrorKind;
+use clew_net::rpc::ChannelPool;
 use clew_proto::metastore::v1::member_service_client::MemberServiceClient;
 use clew_proto::metastore::v1::{HelloRequest, HelloResponse, JoinRequest};
 use clew_raft::{NodeAddr, ReplicaId};
-use clew_runtime::ServiceError;
+use clew_runtime::{Clock, ServiceError};
 use futures::future::BoxFuture;
 use futures::future::join_all;
 
@@ -89,36 +90,30 @@ impl Metastore {
         if inner.group.members().voters.is_empty() {
             return Ok(());
         }
-        let own = inner.group.with_state(|machine| machine.state.incarnation()).max(1);
-        let others: Vec<&String> = inner.members.iter().filter(|m| **m != inner.addr).collect();
-        let hellos = join_all(others.iter().map(|addr| self.hello(addr))).await;
-        let is_later = |hello: &Result<HelloResponse, ServiceError>| {
-            hello.as_ref().is_ok_and(|hello| hello.belongs && hello.incarnation > own)
-        };
-        match others.iter().zip(hellos).find(|(_, hello)| is_later(hello)) {
-            Some((there, _)) => Err(MetastoreError::Superseded { there: (*there).clone() }),
-            None => Ok(()),
+        let own = inner.inspect(|state| state.incarnation()).max(1);
+        for (there, hello) in self.greet_others().await {
+            if hello.is_ok_and(|hello| hello.belongs && hello.incarnation > own) {
+                return Err(MetastoreError::Superseded { there: there.to_owned() });
+            }
         }
+        Ok(())
     }
 
-    /// The other members that say that they belong to a group.
-    pub(crate) async fn initialized_peers(&self) -> Vec<String> {
-        let inner = &self.0;
-        let others: Vec<&String> = inner.members.iter().filter(|m| **m != inner.addr).collect();
+    /// The addresses of the other members, with what they say about themselves.
+    pub(crate) async fn greet_others(&self) -> Vec<(&str, Result<HelloResponse, ServiceError>)> {
+        let others = self.0.members.iter().map(String::as_str).filter(|addr| *addr != self.0.addr);
+        let others = Vec::from_iter(others);
         let hellos = join_all(others.iter().map(|addr| self.hello(addr))).await;
-        let belong = others.into_iter().zip(hellos);
-        let belong = belong.filter(|(_, hello)| hello.as_ref().is_ok_and(|hello| hello.belongs));
-        belong.map(|(addr, _)| addr.clone()).collect()
+        others.into_iter().zip(hellos).collect()
     }
 
     /// One attempt. Returns what is still missing.
     async fn try_bootstrap(&self) -> Result<String, MetastoreError> {
         let inner = &self.0;
-        let others: Vec<&String> = inner.members.iter().filter(|m| **m != inner.addr).collect();
-        let hellos = join_all(others.iter().map(|addr| self.hello(addr))).await;
+        let hellos = self.greet_others().await;
         let mut there = BTreeMap::from([(inner.group.replica(), NodeAddr(inner.addr.clone()))]);
         let mut absent = Vec::new();
-        for (addr, hello) in others.iter().zip(hellos) {
+        for (addr, hello) in hellos {
             match hello {
                 Ok(hello) if hello.belongs => {
                     let joined = self.request_join(addr).await;
@@ -132,7 +127,7 @@ impl Metastore {
                     });
                 }
                 Ok(hello) => {
-                    there.insert(ReplicaId(hello.replica), NodeAddr((*addr).clone()));
+                    there.insert(ReplicaId(hello.replica), NodeAddr(addr.to_owned()));
                 }
                 Err(error) => absent.push(format!("{addr} ({error})")),
             }
@@ -153,12 +148,7 @@ impl Metastore {
     }
 
     pub(crate) async fn hello(&self, addr: &str) -> Result<HelloResponse, ServiceError> {
-        let mut client = MemberServiceClient::new(self.0.pool.get(addr)?);
-        let hello = client.hello(HelloRequest {});
-        match self.0.deps.clock.timeout(HELLO_TIMEOUT, hello).await {
-            Some(response) => Ok(response?.into_inner()),
-            None => Err(timeout_error()),
-        }
+        hello(&self.0.pool, &self.0.deps.clock, addr).await
     }
 
     async fn request_join(&self, addr: &str) -> Result<(), ServiceError> {
@@ -166,10 +156,13 @@ impl Metastore {
         let (replica, addr) = (self.0.group.replica().0, self.0.addr.clone());
         let join =
             JoinRequest { replica, addr, features: Some(encode_feature_range(self.0.features)) };
-        match self.0.deps.clock.timeout(JOIN_TIMEOUT, client.join(join)).await {
-            Some(response) => response.map(|_| ()).map_err(ServiceError::from),
-            None => Err(timeout_error()),
-        }
+        self.0
+            .deps
+            .clock
+            .timeout(JOIN_TIMEOUT, client.join(join))
+            .await
+            .ok_or_else(timeout_error)??;
+        Ok(())
     }
 
     /// Gives a member with an empty disk the vote of the one that had its address. On the leader.
@@ -181,7 +174,7 @@ impl Metastore {
             return Err(MetastoreError::BadRequest(message));
         }
         let supported = decode_feature_range(request.features.as_ref());
-        let level = self.0.group.with_state(|machine| machine.state.feature_level());
+        let level = self.inspect(|state| state.feature_level());
         if level > supported.newest {
             return Err(MetastoreError::Release { level, supported });
         }
@@ -200,6 +193,16 @@ impl Metastore {
         tracing::info!(%replica, %addr, "the member can vote now");
         Ok(())
     }
+}
+
+pub(crate) async fn hello(
+    pool: &ChannelPool,
+    clock: &Clock,
+    addr: &str,
+) -> Result<HelloResponse, ServiceError> {
+    let mut client = MemberServiceClient::new(pool.get(addr)?);
+    let response = clock.timeout(HELLO_TIMEOUT, client.hello(HelloRequest {})).await;
+    Ok(response.ok_or_else(timeout_error)??.into_inner())
 }
 
 fn timeout_error() -> ServiceError {

@@ -62,10 +62,8 @@ impl MetastoreInner {
 
     /// Whether other nodes exist that have not had time to send a heartbeat yet.
     fn may_hear_others(&self, now: Duration) -> bool {
-        let knows_others = || {
-            self.group
-                .with_state(|machine| machine.state.nodes().any(|info| info.addr != self.addr))
-        };
+        let knows_others =
+            || self.inspect(|state| state.nodes().any(|info| info.addr != self.addr));
         now.saturating_sub(self.leader_since()) <= HEARTBEAT_TIMEOUT && knows_others()
     }
 }

@@ -81,8 +81,7 @@ impl ClusterTime {
     pub(crate) fn leader_time(&self, now: Duration) -> Option<UnixNanos> {
         let (agreed, at) = self.state.lock().heard?;
         let since = now.saturating_sub(at);
-        let nanos = u64::try_from(since.as_nanos()).unwrap_or(u64::MAX);
-        (since <= HEARTBEAT_TIMEOUT).then(|| UnixNanos(agreed.0.saturating_add(nanos)))
+        (since <= HEARTBEAT_TIMEOUT).then(|| agreed.saturating_add(since))
     }
 
     /// Records how many expired objects and blocks retention holds back.

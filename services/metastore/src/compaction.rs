@@ -7,12 +7,12 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use clew_catalog::{
-    AbandonJob, BeginJob, CatalogCommand, CatalogState, CompactionOptions, Deletion, DeletionScope,
+    AbandonJob, BeginJob, CatalogState, CompactionJob, CompactionOptions, Deletion, DeletionScope,
     DropBlocks, EvidenceKey, FAILURE_WEIGHT_TIMEOUT, FailureCount, InputFailure, JOB_LEASE_MAX,
-    JobId, JobOutcome, ObjectKey, ObjectLiveness, ObjectMeta, QuarantinedBlock, RequestId,
-    Retention, SamplingAges, TenantSampling, Timeline,
+    JobOutcome, ObjectKey, ObjectLiveness, ObjectMeta, QuarantinedBlock, RequestId, Retention,
+    SamplingAges, Timeline,
 };
-use clew_model::{TenantId, UnixNanos, inject_bug};
+use clew_model::{TenantId, inject_bug};
 use clew_proto::metastore::v1 as proto;
 use clew_proto::metastore::v1::compaction_service_client::CompactionServiceClient;
 use clew_proto::metastore::v1::compaction_service_server::{
@@ -97,9 +97,9 @@ impl Metastore {
                 level: plan.level,
                 worker: message.worker.clone(),
                 request,
-                expires_at: after(self.0.stamp(), lease),
+                expires_at: self.0.stamp().saturating_add(lease),
             };
-            if let JobOutcome::Begun { job } = self.propose(begin).await? {
+            if let JobOutcome::Begun { job } = self.0.propose(begin, true).await? {
                 leased = Some(job);
             }
         }
@@ -122,15 +122,11 @@ impl Metastore {
         options: &CompactionOptions,
         now: &Timeline,
     ) -> Result<(), MetastoreError> {
-        let job_inputs = |state: &CatalogState, job: JobId| {
-            let job = state.jobs().find(|known| known.job == job)?;
-            Some((job.job, job.inputs.clone(), job.worker.clone()))
-        };
         let silent: Vec<_> = self.inspect(|state| {
-            let jobs = state.expired_jobs(options, now).into_iter();
-            jobs.filter_map(|job| job_inputs(state, job)).collect()
+            let expired = state.expired_jobs(options, now);
+            state.jobs().filter(|known| expired.contains(&known.job)).cloned().collect()
         });
-        for (job, inputs, worker) in silent {
+        for CompactionJob { job, inputs, worker, .. } in silent {
             tracing::warn!(%job, worker, "cancelled a compaction, because its compactor has not \
                                           responded");
             let strike = |object: ObjectKey| InputFailure {
@@ -139,7 +135,7 @@ impl Metastore {
                 reason: format!("{worker} stopped responding during a compaction"),
             };
             let failures = inputs.into_iter().map(strike).collect();
-            self.propose(AbandonJob { job, failures }).await?;
+            self.0.propose(AbandonJob { job, failures }, true).await?;
         }
         Ok(())
     }
@@ -152,7 +148,7 @@ impl Metastore {
     ) -> Result<u64, MetastoreError> {
         let evidence = self.inspect(|state| state.plan_evidence_drops(options, &time.timeline));
         if let Some(evidence) = evidence.filter(|_| time.is_confirmed) {
-            self.propose(evidence).await?;
+            self.0.propose(evidence, true).await?;
         }
         let drops = self.inspect(|state| state.plan_drops(options, &time.timeline));
         inject_bug!("bug::trust_own_clock", let drops = self.inspect(|state| state.plan_drops(options, time.clocks.own)));
@@ -165,7 +161,7 @@ impl Metastore {
             blocks = blocks.len(),
             "retention deletes expired data"
         );
-        self.propose(drops).await?;
+        self.0.propose(drops, true).await?;
         Ok(count as u64)
     }
 
@@ -190,16 +186,6 @@ impl Metastore {
         believed.count_until(clocks.own);
         let by_clock = self.inspect(|state| state.plan_drops(options, &believed));
         by_clock.as_ref().map_or(0, count).saturating_sub(due)
-    }
-
-    pub(crate) async fn propose<R: clew_catalog::CatalogRequest>(
-        &self,
-        request: R,
-    ) -> Result<R::Response, MetastoreError> {
-        let command: CatalogCommand = request.into_command();
-        let command = Bytes::from(command.encode(self.0.deps.clock.now_unix()));
-        let (_, outcome) = self.0.apply(command, true).await?;
-        Ok(R::response(outcome)?)
     }
 
     async fn check(
@@ -252,125 +238,38 @@ impl Metastore {
         Ok(proto::GarbageResponse { objects })
     }
 
-    async fn deletion_records(
+    /// Responds from the current catalog.
+    async fn read<T>(
         &self,
-        message: proto::DeletionsRequest,
-    ) -> Result<proto::DeletionsResponse, MetastoreError> {
-        let tenant = match message.tenant.as_str() {
-            "" => None,
-            name => Some(
-                TenantId::parse(name)
-                    .map_err(|error| MetastoreError::BadRequest(error.to_string()))?,
-            ),
+        method: &'static str,
+        read: impl FnOnce(&CatalogState) -> T,
+    ) -> Result<Response<T>, Status> {
+        self.read_for(method, Ok(()), |state, ()| read(state)).await
+    }
+
+    /// The same with a parsed argument. An invalid one is counted, and waits for no leader.
+    async fn read_for<A, T>(
+        &self,
+        method: &'static str,
+        argument: Result<A, MetastoreError>,
+        read: impl FnOnce(&CatalogState, A) -> T,
+    ) -> Result<Response<T>, Status> {
+        let response = async {
+            let argument = argument?;
+            self.0.read_barrier().await?;
+            Ok(self.inspect(|state| read(state, argument)))
         };
-        self.0.read_barrier().await?;
-        let deletions = self.inspect(|state| {
-            let wanted = state.deletions().rev();
-            let wanted = wanted.filter(|d| tenant.as_ref().is_none_or(|t| d.tenant == *t));
-            wanted.take(KEYS_MAX).map(|deletion| record(deletion)).collect()
-        });
-        Ok(proto::DeletionsResponse { deletions })
+        self.instrumented(method, response).await
     }
+}
 
-    async fn parked(&self) -> Result<proto::ParkedResponse, MetastoreError> {
-        self.0.read_barrier().await?;
-        let objects = self.inspect(|state| {
-            let parked = state.failure_counts().filter(|(_, failures)| failures.is_parked());
-            parked.take(KEYS_MAX).map(parked_object).collect()
-        });
-        Ok(proto::ParkedResponse { objects })
-    }
+fn parse_tenant(name: &str) -> Result<TenantId, MetastoreError> {
+    TenantId::parse(name).map_err(MetastoreError::bad_request)
+}
 
-    async fn quarantined(&self) -> Result<proto::QuarantinedResponse, MetastoreError> {
-        self.0.read_barrier().await?;
-        let blocks = self.inspect(|state| {
-            let known = state.quarantined().take(KEYS_MAX);
-            known.map(|(quarantine, object)| quarantined_block(quarantine, object)).collect()
-        });
-        Ok(proto::QuarantinedResponse { blocks })
-    }
-
-    async fn tenants(&self) -> Result<proto::TenantsResponse, MetastoreError> {
-        self.0.read_barrier().await?;
-        let tenants = self.inspect(|state| {
-            let known = state.tenant_settings().take(KEYS_MAX);
-            let nanos = |age: Duration| u64::try_from(age.as_nanos()).unwrap_or(u64::MAX);
-            let tenants = known.map(|(tenant, settings)| proto::TenantSettings {
-                tenant: tenant.to_string(),
-                retention_nanos: settings.age.map(nanos),
-                retention_bytes: settings.bytes,
-            });
-            tenants.collect()
-        });
-        Ok(proto::TenantsResponse { tenants })
-    }
-
-    async fn slos(&self) -> Result<proto::SlosResponse, MetastoreError> {
-        self.0.read_barrier().await?;
-        let slos = self.inspect(|state| {
-            let stored = |(tenant, name, document): (&TenantId, &str, &str)| proto::StoredSlo {
-                tenant: tenant.to_string(),
-                name: name.to_owned(),
-                document: document.to_owned(),
-            };
-            state.slos().map(stored).collect()
-        });
-        Ok(proto::SlosResponse { slos, ..proto::SlosResponse::default() })
-    }
-
-    async fn incident_records(
-        &self,
-        proto::IncidentsRequest { tenant, id, mutes_only }: proto::IncidentsRequest,
-    ) -> Result<proto::IncidentsResponse, MetastoreError> {
-        let tenant = (!tenant.is_empty()).then(|| TenantId::parse(&tenant)).transpose();
-        let tenant = tenant.map_err(|error| MetastoreError::BadRequest(error.to_string()))?;
-        self.0.read_barrier().await?;
-        Ok(self.inspect(|state| {
-            let (records, last_deletion): (Vec<_>, _) = match &tenant {
-                Some(tenant) => {
-                    (state.incidents(tenant).collect(), state.last_deletion_revision(tenant))
-                }
-                None => (state.recent_incidents().collect(), 0),
-            };
-            let wanted =
-                records.into_iter().filter(|of| !mutes_only && id.is_none_or(|id| id == of.id));
-            let incidents = Vec::from_iter(wanted.map(|record| proto::EncodedIncident {
-                tenant: record.tenant.to_string(),
-                record: Bytes::copy_from_slice(&record.bytes),
-            }));
-            let mutes = tenant.iter().flat_map(|of| state.mutes(of)).map(str::to_owned).collect();
-            proto::IncidentsResponse { incidents, revision: state.revision(), last_deletion, mutes }
-        }))
-    }
-
-    async fn slo_records(&self, tenant: &str) -> Result<proto::SlosResponse, MetastoreError> {
-        let tenant = TenantId::parse(tenant);
-        let tenant = tenant.map_err(|error| MetastoreError::BadRequest(error.to_string()))?;
-        self.0.read_barrier().await?;
-        Ok(self.inspect(|state| {
-            let copied = |(key, record)| (key, Bytes::copy_from_slice(record));
-            let records = state.slo_records(&tenant).map(copied).collect();
-            proto::SlosResponse { slos: Vec::new(), records, revision: state.revision() }
-        }))
-    }
-
-    async fn sampling(
-        &self,
-        message: proto::SamplingRequest,
-    ) -> Result<proto::SamplingResponse, MetastoreError> {
-        let tenant = TenantId::parse(&message.tenant);
-        let tenant = tenant.map_err(|error| MetastoreError::BadRequest(error.to_string()))?;
-        self.0.read_barrier().await?;
-        Ok(self.inspect(|state| {
-            let found = state.sampling().find(|(known, _)| **known == tenant);
-            let shown = |(_, sampling): (_, &TenantSampling)| proto::SamplingResponse {
-                is_set: true,
-                rules: sampling.rules.clone(),
-                bytes_per_day: sampling.bytes_per_day,
-            };
-            found.map(shown).unwrap_or_default()
-        }))
-    }
+/// An empty name stands for all tenants.
+fn parse_tenant_filter(name: &str) -> Result<Option<TenantId>, MetastoreError> {
+    (!name.is_empty()).then(|| parse_tenant(name)).transpose()
 }
 
 fn quarantined_block(
@@ -384,6 +283,21 @@ fn quarantined_block(
         reason: quarantine.reason.clone(),
         at_unix_nanos: quarantine.at.0,
     }
+}
+
+fn stored_slos(state: &CatalogState) -> proto::SlosResponse {
+    let slos = state.slos().map(|(tenant, name, document)| proto::StoredSlo {
+        tenant: tenant.to_string(),
+        name: name.to_owned(),
+        document: document.to_owned(),
+    });
+    proto::SlosResponse { slos: slos.collect(), ..proto::SlosResponse::default() }
+}
+
+fn slo_records(state: &CatalogState, tenant: TenantId) -> proto::SlosResponse {
+    let copied = |(key, record)| (key, Bytes::copy_from_slice(record));
+    let records = state.slo_records(&tenant).map(copied).collect();
+    proto::SlosResponse { slos: Vec::new(), records, revision: state.revision() }
 }
 
 fn parked_object((key, failures): (&ObjectKey, &FailureCount)) -> proto::ParkedObject {
@@ -413,8 +327,7 @@ fn options(
     message: Option<proto::CompactionOptions>,
     lease: Duration,
 ) -> Result<CompactionOptions, MetastoreError> {
-    let message =
-        message.ok_or_else(|| MetastoreError::BadRequest("options are missing".to_owned()))?;
+    let message = message.ok_or_else(|| MetastoreError::bad_request("options are missing"))?;
     let number = |value: u32| usize::try_from(value).unwrap_or(usize::MAX);
     let span = Duration::from_nanos;
     Ok(CompactionOptions {
@@ -444,24 +357,17 @@ fn sampling_ages(messages: Vec<proto::SamplingAges>) -> Result<SamplingAges, Met
     let mut sampling = SamplingAges::default();
     for message in messages {
         let ages = message.ages.into_iter().map(Duration::from_nanos).collect();
-        if message.tenant.is_empty() {
-            sampling.common = ages;
-            continue;
+        match parse_tenant_filter(&message.tenant)? {
+            None => sampling.common = ages,
+            Some(tenant) => drop(sampling.own.insert(tenant, ages)),
         }
-        let tenant = TenantId::parse(&message.tenant);
-        let tenant = tenant.map_err(|error| MetastoreError::BadRequest(error.to_string()))?;
-        sampling.own.insert(tenant, ages);
     }
     Ok(sampling)
 }
 
 fn request_id(bytes: &[u8]) -> Result<RequestId, MetastoreError> {
-    let id = bytes.try_into().map_err(|_| MetastoreError::BadRequest("request id".to_owned()))?;
+    let id = bytes.try_into().map_err(|_| MetastoreError::bad_request("request id"))?;
     Ok(RequestId(id))
-}
-
-fn after(time: UnixNanos, by: Duration) -> UnixNanos {
-    UnixNanos(time.0.saturating_add(u64::try_from(by.as_nanos()).unwrap_or(u64::MAX)))
 }
 
 #[tonic::async_trait]
@@ -492,28 +398,65 @@ impl CompactionService for Metastore {
         &self,
         request: Request<proto::DeletionsRequest>,
     ) -> Result<Response<proto::DeletionsResponse>, Status> {
-        self.instrumented("deletions", self.deletion_records(request.into_inner())).await
+        let tenant = parse_tenant_filter(&request.into_inner().tenant);
+        self.read_for("deletions", tenant, |state, tenant| {
+            let wanted = state.deletions().rev();
+            let wanted = wanted.filter(|d| tenant.as_ref().is_none_or(|t| d.tenant == *t));
+            let deletions = wanted.take(KEYS_MAX).map(|deletion| record(deletion)).collect();
+            proto::DeletionsResponse { deletions }
+        })
+        .await
     }
 
     async fn parked(
         &self,
         _: Request<proto::ParkedRequest>,
     ) -> Result<Response<proto::ParkedResponse>, Status> {
-        self.instrumented("parked", Metastore::parked(self)).await
+        self.read("parked", |state| {
+            let parked = state.failure_counts().filter(|(_, failures)| failures.is_parked());
+            proto::ParkedResponse { objects: parked.take(KEYS_MAX).map(parked_object).collect() }
+        })
+        .await
     }
 
     async fn tenants(
         &self,
         _: Request<proto::TenantsRequest>,
     ) -> Result<Response<proto::TenantsResponse>, Status> {
-        self.instrumented("tenants", Metastore::tenants(self)).await
+        self.read("tenants", |state| {
+            let known = state.tenant_settings().take(KEYS_MAX);
+            let nanos = |age: Duration| u64::try_from(age.as_nanos()).unwrap_or(u64::MAX);
+            let tenants = known.map(|(tenant, settings)| proto::TenantSettings {
+                tenant: tenant.to_string(),
+                retention_nanos: settings.age.map(nanos),
+                retention_bytes: settings.bytes,
+            });
+            proto::TenantsResponse { tenants: tenants.collect() }
+        })
+        .await
     }
 
     async fn incidents(
         &self,
         request: Request<proto::IncidentsRequest>,
     ) -> Result<Response<proto::IncidentsResponse>, Status> {
-        self.instrumented("incidents", self.incident_records(request.into_inner())).await
+        let proto::IncidentsRequest { tenant, id, mutes_only } = request.into_inner();
+        self.read_for("incidents", parse_tenant_filter(&tenant), |state, tenant| {
+            let records: Vec<_> = match &tenant {
+                Some(tenant) => state.incidents(tenant).collect(),
+                None => state.recent_incidents().collect(),
+            };
+            let last_deletion = tenant.as_ref().map_or(0, |of| state.last_deletion_revision(of));
+            let wanted =
+                records.into_iter().filter(|of| !mutes_only && id.is_none_or(|id| id == of.id));
+            let incidents = Vec::from_iter(wanted.map(|record| proto::EncodedIncident {
+                tenant: record.tenant.to_string(),
+                record: Bytes::copy_from_slice(&record.bytes),
+            }));
+            let mutes = tenant.iter().flat_map(|of| state.mutes(of)).map(str::to_owned).collect();
+            proto::IncidentsResponse { incidents, revision: state.revision(), last_deletion, mutes }
+        })
+        .await
     }
 
     async fn slos(
@@ -521,8 +464,8 @@ impl CompactionService for Metastore {
         request: Request<proto::SlosRequest>,
     ) -> Result<Response<proto::SlosResponse>, Status> {
         match request.into_inner().records_of.as_str() {
-            "" => self.instrumented("slos", Metastore::slos(self)).await,
-            tenant => self.instrumented("slo_records", self.slo_records(tenant)).await,
+            "" => self.read("slos", stored_slos).await,
+            tenant => self.read_for("slo_records", parse_tenant(tenant), slo_records).await,
         }
     }
 
@@ -530,13 +473,28 @@ impl CompactionService for Metastore {
         &self,
         request: Request<proto::SamplingRequest>,
     ) -> Result<Response<proto::SamplingResponse>, Status> {
-        self.instrumented("sampling", Metastore::sampling(self, request.into_inner())).await
+        self.read_for("sampling", parse_tenant(&request.into_inner().tenant), |state, tenant| {
+            match state.sampling().find(|(known, _)| **known == tenant) {
+                Some((_, sampling)) => proto::SamplingResponse {
+                    is_set: true,
+                    rules: sampling.rules.clone(),
+                    bytes_per_day: sampling.bytes_per_day,
+                },
+                None => proto::SamplingResponse::default(),
+            }
+        })
+        .await
     }
 
     async fn quarantined(
         &self,
         _: Request<proto::QuarantinedRequest>,
     ) -> Result<Response<proto::QuarantinedResponse>, Status> {
-        self.instrumented("quarantined", Metastore::quarantined(self)).await
+        self.read("quarantined", |state| {
+            let known = state.quarantined().take(KEYS_MAX);
+            let blocks = known.map(|(quarantine, object)| quarantined_block(quarantine, object));
+            proto::QuarantinedResponse { blocks: blocks.collect() }
+        })
+        .await
     }
 }

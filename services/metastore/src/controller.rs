@@ -66,7 +66,7 @@ impl Metastore {
     async fn control(&self) {
         let inner = &self.0;
         let mut committed = inner.group.committed();
-        let revision = || inner.group.with_state(|machine| machine.state.topology_revision());
+        let revision = || inner.inspect(|state| state.topology_revision());
         let mut settled = None;
         loop {
             inner.pause_gauge.report(self.inspect(CatalogState::retention_pause).is_some());
@@ -94,7 +94,7 @@ impl Metastore {
         settled: &mut Option<SettledTopology>,
     ) -> Result<(), MetastoreError> {
         let inner = &self.0;
-        let topology = inner.group.with_state(|machine| machine.state.topology());
+        let topology = inner.inspect(|state| state.topology());
         if let Err(error) = self.raise_level(&topology).await {
             tracing::debug!(%error, "cannot raise the feature level now");
         }

@@ -3,8 +3,7 @@
 
 use std::time::Duration;
 
-use bytes::Bytes;
-use clew_catalog::{CatalogRequest as _, ConfirmErased, CopyHolder};
+use clew_catalog::{ConfirmErased, CopyHolder};
 
 use crate::MetastoreError;
 use crate::member::Metastore;
@@ -44,8 +43,6 @@ impl Metastore {
         inner.group.erase_log(revision).await?;
         clew_raft::remove_damaged_copies(&inner.data_dir).await?;
         let command = ConfirmErased::new([CopyHolder::Metastore(&inner.addr)], revision);
-        let encoded = Bytes::from(command.into_command().encode(inner.deps.clock.now_unix()));
-        let (_, outcome) = inner.apply(encoded, false).await?;
-        Ok(ConfirmErased::response(outcome)?)
+        inner.propose(command, false).await
     }
 }

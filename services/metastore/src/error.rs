@@ -107,6 +107,10 @@ pub enum MetastoreError {
 }
 
 impl MetastoreError {
+    pub(crate) fn bad_request(reason: impl ToString) -> MetastoreError {
+        MetastoreError::BadRequest(reason.to_string())
+    }
+
     /// The category of the error, which decides whether to retry.
     pub fn kind(&self) -> ErrorKind {
         match self {
@@ -167,5 +171,11 @@ impl From<MetastoreError> for ServiceError {
             return error;
         }
         ServiceError::new(error.kind(), error.reason(), error.to_string())
+    }
+}
+
+impl From<MetastoreError> for tonic::Status {
+    fn from(error: MetastoreError) -> tonic::Status {
+        ServiceError::from(error).into()
     }
 }

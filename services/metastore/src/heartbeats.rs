@@ -67,10 +67,7 @@ impl Heartbeats {
         let since = |seen: &LastHeartbeat| now.saturating_sub(seen.at);
         let seen = self.seen.lock();
         let others = seen.iter().filter(|(_, s)| !s.is_own && since(s) <= HEARTBEAT_TIMEOUT);
-        let clock = |seen: &LastHeartbeat| {
-            let passed = u64::try_from(since(seen).as_nanos()).unwrap_or(u64::MAX);
-            Some(UnixNanos(seen.clock?.0.saturating_add(passed)))
-        };
+        let clock = |seen: &LastHeartbeat| Some(seen.clock?.saturating_add(since(seen)));
         others.map(|(node, seen)| (node.clone(), clock(seen))).collect()
     }
 

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use clew_catalog::{CatalogCommand, CommandOutcome};
+use clew_catalog::{CatalogCommand, CatalogRequest, CommandOutcome};
 use clew_model::ErrorKind;
 use clew_net::rpc::{Channel, MESSAGE_BYTES_MAX};
 use clew_proto::metastore::v1::catalog_service_client::CatalogServiceClient;
@@ -62,6 +62,16 @@ impl MetastoreInner {
         Some(LeaderLocation::There(self.pool.get(&addr.0).ok()?))
     }
 
+    /// Proposes a request of the metastore itself. Unless `only_as_leader`, a follower forwards it.
+    pub(crate) async fn propose<R: CatalogRequest>(
+        &self,
+        request: R,
+        only_as_leader: bool,
+    ) -> Result<R::Response, MetastoreError> {
+        let command = Bytes::from(request.into_command().encode(self.deps.clock.now_unix()));
+        Ok(R::response(self.apply(command, only_as_leader).await?.1)?)
+    }
+
     /// Proposes a command, here or through the leader. While there is none it waits and tries
     /// again: every command may be repeated.
     pub(crate) async fn apply(
@@ -109,10 +119,8 @@ impl MetastoreInner {
                 },
                 Some(LeaderLocation::There(channel)) => {
                     let mut client = MemberServiceClient::new(channel);
-                    match self
-                        .call_with_timeout(Box::pin(client.read_index(ReadIndexRequest {})))
-                        .await
-                    {
+                    let call = Box::pin(client.read_index(ReadIndexRequest {}));
+                    match self.call_with_timeout(call).await {
                         Ok(response) => return Ok(self.group.wait_applied(response.index).await?),
                         Err(error) => MetastoreError::Leader(error),
                     }

@@ -9,10 +9,9 @@
 
 use std::collections::BTreeMap;
 
-use bytes::Bytes;
 use clew_catalog::{
-    CatalogRequest as _, FeatureLevel, FeatureLevelPlan, FeatureRange, NodeId, NodeLiveness,
-    RaiseFeatureLevel, RoleSet, Topology, plan_feature_level,
+    FeatureLevel, FeatureLevelPlan, FeatureRange, NodeId, NodeLiveness, RaiseFeatureLevel, RoleSet,
+    Topology, plan_feature_level,
 };
 use clew_proto::metastore::v1 as wire;
 use clew_proto::metastore::v1::cluster_service_server::ClusterService;
@@ -46,12 +45,8 @@ impl MetastoreInner {
 
     fn member_addrs(&self) -> Vec<String> {
         let members = self.group.members();
-        members
-            .voters
-            .into_values()
-            .chain(members.learners.into_values())
-            .map(|addr| addr.0)
-            .collect()
+        let addrs = members.voters.into_values().chain(members.learners.into_values());
+        addrs.map(|addr| addr.0).collect()
     }
 
     /// The highest level that this member would raise the cluster to.
@@ -64,7 +59,7 @@ impl MetastoreInner {
 
     /// Whether this process may take part in the cluster whose catalog it holds.
     pub(crate) fn check_level(&self) -> Result<(), MetastoreError> {
-        let level = self.group.with_state(|machine| machine.state.feature_level());
+        let level = self.inspect(|state| state.feature_level());
         if level <= self.features.newest {
             return Ok(());
         }
@@ -95,7 +90,7 @@ impl Metastore {
     /// Raises a catalog that is new or from an earlier release to the oldest level of this one.
     /// Nodes that are down do not hold it back: they are refused if they return with an old release.
     pub(crate) async fn raise_to_oldest_level(&self) -> Result<(), MetastoreError> {
-        let topology = self.0.group.with_state(|machine| machine.state.topology());
+        let topology = self.inspect(|state| state.topology());
         let (level, oldest) = (topology.feature_level, self.0.features.oldest);
         if level >= oldest {
             return Ok(());
@@ -137,12 +132,8 @@ impl Metastore {
         to: FeatureLevel,
         only_as_leader: bool,
     ) -> Result<(), MetastoreError> {
-        let command = RaiseFeatureLevel { to }.into_command();
-        let encoded = Bytes::from(command.encode(self.0.deps.clock.now_unix()));
-        let apply = self.0.apply(encoded, only_as_leader);
-        let applied = self.0.deps.clock.timeout(self.0.timeout, apply).await;
-        let (_, outcome) = applied.unwrap_or(Err(MetastoreError::NoLeader))?;
-        let level = RaiseFeatureLevel::response(outcome)?;
+        let raise = self.0.propose(RaiseFeatureLevel { to }, only_as_leader);
+        let level = self.0.with_timeout(raise).await?;
         tracing::info!(from = from.0, to = level.0, "raised the feature level");
         Ok(())
     }

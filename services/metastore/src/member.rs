@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clew_bucket::Bucket;
-use clew_catalog::FeatureRange;
+use clew_catalog::{CatalogState, FeatureRange};
 use clew_net::rpc::ChannelPool;
 use clew_raft::{GroupId, GroupOptions, GroupSpec, NodeAddr, RaftGroup, RaftHost, ReplicaId};
 use clew_runtime::{Deps, StopToken};
@@ -174,6 +174,19 @@ impl MetastoreConfig {
 }
 
 impl MetastoreInner {
+    /// See [`Metastore::inspect`].
+    pub(crate) fn inspect<R>(&self, read: impl FnOnce(&CatalogState) -> R) -> R {
+        self.group.with_state(|machine| read(&machine.state))
+    }
+
+    /// Runs work that needs a leader, for as long as a request may wait.
+    pub(crate) async fn with_timeout<T>(
+        &self,
+        work: impl Future<Output = Result<T, MetastoreError>>,
+    ) -> Result<T, MetastoreError> {
+        self.deps.clock.timeout(self.timeout, work).await.unwrap_or(Err(MetastoreError::NoLeader))
+    }
+
     /// Since when this member leads.
     pub(crate) fn leader_since(&self) -> Duration {
         *self.began.lock()

@@ -63,7 +63,7 @@ impl RestoreSource {
                 // The cluster keeps the ID in the bucket marker.
                 let cluster = match read_marker(&self.bucket).await? {
                     Some(mark) => mark.cluster,
-                    None => self.new_cluster(),
+                    None => ClusterId(random_id(&self.deps)),
                 };
                 return Ok(Err(RebuildOptions { cluster, shard_count }));
             }
@@ -92,13 +92,6 @@ impl RestoreSource {
             bytes.extend_from_slice(&self.bucket.get_range(&key.to_string(), range).await?);
         }
         Ok(Ok(self.decode(&key.to_string(), bytes).await?))
-    }
-
-    fn new_cluster(&self) -> ClusterId {
-        let mut id = [0; 16];
-        id[..8].copy_from_slice(&self.deps.rng.next_u64().to_be_bytes());
-        id[8..].copy_from_slice(&self.deps.rng.next_u64().to_be_bytes());
-        ClusterId(id)
     }
 
     async fn decode(&self, what: &str, bytes: Vec<u8>) -> Result<CatalogState, MetastoreError> {
@@ -132,6 +125,10 @@ impl RestoreSource {
         listing.unreadable.sort();
         Ok(listing)
     }
+}
+
+pub(crate) fn random_id(deps: &Deps) -> [u8; 16] {
+    (u128::from(deps.rng.next_u64()) << 64 | u128::from(deps.rng.next_u64())).to_be_bytes()
 }
 
 /// Lists the objects with valid keys.

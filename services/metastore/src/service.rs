@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use clew_catalog::{
-    AgeSource as _, CLOCKS_APART_MAX, CatalogCommand, CatalogRequest as _, CatalogState, ClusterId,
-    ClusterOutcome, CreateCluster, Incarnation, NodeId, ShardId,
+    AgeSource as _, CLOCKS_APART_MAX, CatalogCommand, CatalogState, ClusterId, ClusterOutcome,
+    CreateCluster, Incarnation, NodeId, ShardId,
 };
 use clew_model::{TenantId, UnixNanos};
 use clew_proto::metastore::v1::cluster_service_client::ClusterServiceClient;
@@ -22,8 +22,6 @@ use clew_proto::metastore::v1::{
     StatusRequest, StatusResponse, TrustClockRequest, ViewRequest, ViewResponse, WatchRequest,
     WatchResponse,
 };
-use clew_raft::ReplicaId;
-use clew_runtime::ServiceError;
 use futures::Stream;
 use futures::future::BoxFuture;
 use tonic::{Request, Response, Status};
@@ -33,6 +31,7 @@ use crate::heartbeats::LastHeartbeat;
 use crate::leader::{forwarded, is_forwarded};
 use crate::levels::{decode_feature_range, encode_feature_range};
 use crate::member::{Metastore, MetastoreInner};
+use crate::restore::random_id;
 use crate::views::ViewReply;
 
 /// Maximum number of flushes in one response.
@@ -66,13 +65,8 @@ impl Metastore {
         Box::pin(async move {
             let group = &self.0.group;
             group.set_elections(false);
-            let others: Vec<ReplicaId> = group
-                .members()
-                .voters
-                .into_keys()
-                .filter(|voter| *voter != group.replica())
-                .collect();
-            for other in others {
+            let voters = group.members().voters;
+            for other in voters.into_keys().filter(|voter| *voter != group.replica()) {
                 if !self.0.is_leader() {
                     return;
                 }
@@ -91,27 +85,19 @@ impl Metastore {
 
     /// Reads the locally applied catalog without a read barrier, so it may be stale.
     pub fn inspect<R>(&self, read: impl FnOnce(&CatalogState) -> R) -> R {
-        self.0.group.with_state(|machine| read(&machine.state))
+        self.0.inspect(read)
     }
 
     /// Creates the cluster if it does not exist: whichever member is first.
     pub(crate) async fn create_cluster(&self) -> Result<(), MetastoreError> {
-        let limited = self.0.deps.clock.timeout(self.0.timeout, self.0.read_barrier()).await;
-        limited.unwrap_or(Err(MetastoreError::NoLeader))?;
-        let existing = self.0.group.with_state(|machine| machine.state.cluster());
-        if existing.is_some() {
+        self.0.with_timeout(self.0.read_barrier()).await?;
+        if self.inspect(CatalogState::cluster).is_some() {
             return Ok(());
         }
-        let mut id = [0; 16];
-        id[..8].copy_from_slice(&self.0.deps.rng.next_u64().to_be_bytes());
-        id[8..].copy_from_slice(&self.0.deps.rng.next_u64().to_be_bytes());
         let shard_count = self.0.shard_count;
-        let cluster = ClusterId::generate(id, self.0.level_max());
-        let command = CreateCluster { cluster, shard_count }.into_command();
-        let encoded = Bytes::from(command.encode(self.0.deps.clock.now_unix()));
-        let applied = self.0.deps.clock.timeout(self.0.timeout, self.0.apply(encoded, false)).await;
-        let (_, outcome) = applied.unwrap_or(Err(MetastoreError::NoLeader))?;
-        match CreateCluster::response(outcome)? {
+        let cluster = ClusterId::generate(random_id(&self.0.deps), self.0.level_max());
+        let create = self.0.propose(CreateCluster { cluster, shard_count }, false);
+        match self.0.with_timeout(create).await? {
             ClusterOutcome::Created => {
                 tracing::info!(%cluster, shards = shard_count, "cluster created");
                 Ok(())
@@ -127,8 +113,7 @@ impl Metastore {
         if let Some(wanted) = &request.flushes_of {
             return Ok(self.flushes(wanted));
         }
-        let reply = self.0.group.with_state(|machine| {
-            let state = &machine.state;
+        let reply = self.inspect(|state| {
             self.0.metrics.revision.set(i64::try_from(state.revision()).unwrap_or(i64::MAX));
             self.0.metrics.objects.set(i64::try_from(state.objects().len()).unwrap_or(i64::MAX));
             ViewReply::read(state, &request)
@@ -147,8 +132,7 @@ impl Metastore {
             Some(within) => timeline.age(stamp) <= within,
             None => stamp >= since,
         };
-        let (revision, objects) = self.0.group.with_state(|machine| {
-            let state = &machine.state;
+        let (revision, objects) = self.inspect(|state| {
             (state.revision(), state.recent_flushes(shard, incarnation, is_recent, FLUSHES_MAX))
         });
         let flushes = objects.iter().map(|object| Bytes::from(object.encode())).collect();
@@ -160,10 +144,9 @@ impl Metastore {
         message: HeartbeatRequest,
         is_forwarded: bool,
     ) -> Result<HeartbeatResponse, MetastoreError> {
-        let node = NodeId::parse(&message.node)
-            .map_err(|error| MetastoreError::BadRequest(error.to_string()))?;
+        let node = NodeId::parse(&message.node).map_err(MetastoreError::bad_request)?;
         if message.replicas.len() > REPORTS_MAX {
-            return Err(MetastoreError::BadRequest("too many replicas".to_owned()));
+            return Err(MetastoreError::bad_request("too many replicas"));
         }
         let call = |channel| {
             let mut client = ClusterServiceClient::new(channel);
@@ -171,24 +154,16 @@ impl Metastore {
             async move { client.heartbeat(request).await }
         };
         if let Some(response) = self.0.forward_to_leader(is_forwarded, call).await? {
-            self.0
-                .time
-                .record_leader_time(response.agreed_unix_nanos, self.0.deps.clock.monotonic());
+            let now = self.0.deps.clock.monotonic();
+            self.0.time.record_leader_time(response.agreed_unix_nanos, now);
             return Ok(response);
         }
-        let known = self.0.group.with_state(|machine| {
-            let mut nodes = machine.state.nodes();
-            nodes.find(|info| info.node == node).map(|info| info.addr.clone())
-        });
-        let Some(addr) = known else {
-            return Err(MetastoreError::Refused(clew_catalog::CommandError::UnknownNode));
-        };
+        let known =
+            self.inspect(|state| Some(state.nodes().find(|info| info.node == node)?.addr.clone()));
+        let addr = known.ok_or(clew_catalog::CommandError::UnknownNode)?;
         if addr != message.addr {
-            return Err(MetastoreError::DuplicateNodeName {
-                node,
-                here: message.addr,
-                there: addr,
-            });
+            let (here, there) = (message.addr, addr);
+            return Err(MetastoreError::DuplicateNodeName { node, here, there });
         }
         let at = self.0.deps.clock.monotonic();
         let HeartbeatRequest {
@@ -204,17 +179,13 @@ impl Metastore {
         Ok(HeartbeatResponse { agreed_unix_nanos: agreed.map(|agreed| agreed.0) })
     }
 
-    pub(crate) async fn instrumented<T, F>(
+    pub(crate) async fn instrumented<T>(
         &self,
         method: &'static str,
-        work: F,
-    ) -> Result<Response<T>, Status>
-    where
-        F: Future<Output = Result<T, MetastoreError>>,
-    {
+        work: impl Future<Output = Result<T, MetastoreError>>,
+    ) -> Result<Response<T>, Status> {
         let started = self.0.deps.clock.monotonic();
-        let limited = self.0.deps.clock.timeout(self.0.timeout, Box::pin(work)).await;
-        let result = limited.unwrap_or(Err(MetastoreError::NoLeader));
+        let result = self.0.with_timeout(Box::pin(work)).await;
         let outcome = match &result {
             Ok(_) => "ok",
             Err(error) => error.kind().as_str(),
@@ -222,7 +193,7 @@ impl Metastore {
         let taken = self.0.deps.clock.monotonic().saturating_sub(started);
         self.0.metrics.requests.with_label_values(&[method, outcome]).inc();
         self.0.metrics.seconds.with_label_values(&[method]).observe(taken.as_secs_f64());
-        result.map(Response::new).map_err(|error| Status::from(ServiceError::from(error)))
+        Ok(Response::new(result?))
     }
 }
 
@@ -340,7 +311,7 @@ impl MemberService for Metastore {
             replica: self.0.group.replica().0,
             belongs: !self.0.group.members().voters.is_empty(),
             features: Some(encode_feature_range(self.0.features)),
-            incarnation: self.0.group.with_state(|machine| machine.state.incarnation()),
+            incarnation: self.inspect(|state| state.incarnation()),
         }))
     }
 
@@ -358,17 +329,12 @@ impl MemberService for Metastore {
     async fn join(&self, request: Request<JoinRequest>) -> Result<Response<JoinResponse>, Status> {
         let is_forwarded = is_forwarded(request.metadata());
         let message = request.into_inner();
-        let joined = async {
-            if !self.0.is_leader() {
-                if is_forwarded {
-                    return Err(MetastoreError::NotLeader);
-                }
-                return self.0.forward_join(&message).await;
-            }
-            self.admit(&message).await
-        };
-        let joined = joined.await.map_err(|error| Status::from(ServiceError::from(error)));
-        joined.map(|()| Response::new(JoinResponse {}))
+        match self.0.is_leader() {
+            true => self.admit(&message).await?,
+            false if is_forwarded => return Err(MetastoreError::NotLeader.into()),
+            false => self.0.forward_join(&message).await?,
+        }
+        Ok(Response::new(JoinResponse {}))
     }
 }
 
@@ -393,9 +359,9 @@ impl TopologyWatcher {
     async fn next_here(&mut self) -> Option<WatchResponse> {
         loop {
             self.committed.borrow_and_update();
-            let topology = self.inner.group.with_state(|machine| {
-                let has_changed = machine.state.topology_revision() > self.known;
-                (has_changed && machine.state.cluster().is_some()).then(|| machine.state.topology())
+            let topology = self.inner.inspect(|state| {
+                let has_changed = state.topology_revision() > self.known;
+                (has_changed && state.cluster().is_some()).then(|| state.topology())
             });
             if let Some(topology) = topology {
                 self.known = topology.revision;

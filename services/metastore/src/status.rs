@@ -12,8 +12,7 @@ impl MetastoreInner {
         let now = self.deps.clock.monotonic();
         let seen = self.heartbeats.all();
         let clocks = self.clocks();
-        let (topology, revision, watermarks) = self.group.with_state(|machine| {
-            let state = &machine.state;
+        let (topology, revision, watermarks) = self.inspect(|state| {
             let watermarks: Vec<_> = state
                 .shard_logs()
                 .map(|(shard, log)| ShardStatus { shard: shard.0, watermark: log.watermark.index })
@@ -41,10 +40,9 @@ impl MetastoreInner {
                 },
             }
         };
-        let pause = self.group.with_state(|machine| machine.state.retention_pause());
-        let (quarantined, gaps) = self.group.with_state(|machine| {
-            (machine.state.quarantined().count(), machine.state.gaps().len())
-        });
+        let pause = self.inspect(|state| state.retention_pause());
+        let (quarantined, gaps) =
+            self.inspect(|state| (state.quarantined().count(), state.gaps().len()));
         let plan = self.level_plan(&topology);
         StatusResponse {
             feature_level: topology.feature_level.0,

@@ -41,10 +41,8 @@ impl MetastoreInner {
     /// Reads all clocks and updates the timeline.
     pub(crate) fn trusted_time(&self) -> TrustedTime {
         let clocks = self.clocks();
-        let (revision, latest) = self.group.with_state(|machine| {
-            let state = &machine.state;
-            (state.revision(), state.cluster().map(|_| state.now()))
-        });
+        let (revision, latest) =
+            self.inspect(|state| (state.revision(), state.cluster().map(|_| state.now())));
         let mut state = self.time.state.lock();
         let now = self.deps.clock.monotonic();
         let passed = now.saturating_sub(state.updated_at);
@@ -130,21 +128,15 @@ impl MetastoreInner {
             return;
         }
         state.logged_at = Some(now);
-        let apart_max = i64::try_from(CLOCKS_APART_MAX.as_nanos()).unwrap_or(i64::MAX);
-        for (owner, ahead) in
-            offsets.into_iter().filter(|(_, a)| !(-apart_max..=apart_max).contains(a))
-        {
+        let is_wrong = |ahead: &i64| Duration::from_nanos(ahead.unsigned_abs()) > CLOCKS_APART_MAX;
+        for (whose, ahead) in offsets.into_iter().filter(|(_, ahead)| is_wrong(ahead)) {
             let seconds = ahead / 1_000_000_000;
             match clocks.agreed {
                 Some(_) => {
-                    tracing::error!(
-                        whose = owner,
-                        seconds,
-                        "a clock is ahead of the others, or behind"
-                    )
+                    tracing::error!(whose, seconds, "a clock is ahead of the others, or behind")
                 }
                 None => tracing::error!(
-                    whose = owner,
+                    whose,
                     seconds,
                     "the clocks disagree and there is no majority, so retention deletes nothing"
                 ),

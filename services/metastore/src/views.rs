@@ -24,9 +24,9 @@ impl ViewReply {
     /// # Errors
     /// [`MetastoreError::BadRequest`] if a tenant or a key is invalid.
     pub fn read(state: &CatalogState, request: &ViewRequest) -> Result<ViewReply, MetastoreError> {
-        let invalid = |error: &dyn std::error::Error| MetastoreError::BadRequest(error.to_string());
         let tenants = request.tenants.iter().map(|tenant| TenantId::parse(tenant));
-        let tenants = tenants.collect::<Result<Vec<_>, _>>().map_err(|error| invalid(&error))?;
+        let tenants =
+            tenants.collect::<Result<Vec<_>, _>>().map_err(MetastoreError::bad_request)?;
         let (known, revision) = (request.known_revision, state.revision());
         if known > 0 && state.changes_since(known).is_some_and(|changes| changes.is_empty()) {
             return Ok(ViewReply::Unchanged { revision });
@@ -44,7 +44,7 @@ impl ViewReply {
             return Ok(ViewReply::Delta { revision, delta });
         }
         let first = paging.first_object.as_deref().map(ObjectKey::parse).transpose();
-        let first = first.map_err(|error| invalid(&error))?;
+        let first = first.map_err(MetastoreError::bad_request)?;
         let (view, next) = state.view_page(&tenants, shard, first, PAGE_BLOCKS_MAX);
         Ok(ViewReply::View { view, next })
     }

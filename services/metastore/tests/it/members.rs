@@ -2,39 +2,29 @@
 //! member with an empty disk replaces its old replica.
 
 use std::path::Path;
-use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
-use clew_bucket::Bucket;
 use clew_catalog::{
-    CatalogCommand, CatalogState, CatalogView, CommandOutcome, FeatureLevel, FeatureRange, NodeId,
-    RegisterNode, RoleSet, Topology,
+    CatalogState, CommandOutcome, FeatureLevel, FeatureRange, RegisterNode, RoleSet, Topology,
 };
 use clew_metastore::{Metastore, MetastoreConfig, MetastoreDeps};
-use clew_model::UnixNanos;
-use clew_net::http_server::{ListenerLimits, serve};
-use clew_net::rpc::{Channel, ChannelPool, Dialer};
+use clew_net::rpc::Channel;
 use clew_proto::metastore::v1::cluster_service_client::ClusterServiceClient;
-use clew_proto::metastore::v1::metastore_service_client::MetastoreServiceClient;
-use clew_proto::metastore::v1::{
-    ApplyRequest, HeartbeatRequest, StatusRequest, ViewRequest, WatchRequest,
-};
-use clew_raft::{LogOptions, LogStore, PeerServer, PeerTransport, RaftHost};
-use clew_runtime::{Clock, Deps, StopToken};
+use clew_proto::metastore::v1::{HeartbeatRequest, StatusRequest, WatchRequest};
+use clew_raft::PeerServer;
+use clew_runtime::Clock;
 use futures::future::join_all;
 use tempfile::TempDir;
 use tokio::net::TcpListener;
+
+use crate::member::{MemberDisk, apply, local, register, registration, view};
 
 /// A guard against tests that hang, not an expectation.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 struct TestMember {
     metastore: Metastore,
-    store: Arc<LogStore>,
-    host: RaftHost,
-    deps: Deps,
-    stop: StopToken,
+    disk: MemberDisk,
 }
 
 async fn open(dir: &Path, addr: &str, members: &[String]) -> TestMember {
@@ -48,88 +38,32 @@ async fn open_as(
     members: &[String],
     features: FeatureRange,
 ) -> Result<TestMember, clew_metastore::MetastoreError> {
-    let deps = Deps::system(2);
-    let (pool, stop) = (ChannelPool::new(Dialer::plain(&deps.clock)), StopToken::new());
-    let store = LogStore::open(dir, &LogOptions::default(), &deps).unwrap();
-    let peers = PeerTransport::new(
-        pool.clone(),
-        Arc::new(|_, target| Some(target.0.clone())),
-        deps.clock.clone(),
-    );
-    let host = RaftHost::new(store.clone(), Arc::new(peers), deps.clone());
-    let parts = MetastoreDeps {
-        multitenancy_enabled: true,
-        host: host.clone(),
-        pool,
-        addr: addr.to_owned(),
-        members: members.to_vec(),
-        cores: 1,
-        features,
-        stop: stop.clone(),
-        bucket: Bucket::memory(&deps),
-        data_dir: dir.to_path_buf(),
-        restart: StopToken::new(),
-    };
-    let metastore = match MetastoreConfig::default().build(deps.clone(), parts).await {
+    let disk = MemberDisk::open(dir);
+    let (addr, members) = (addr.to_owned(), members.to_vec());
+    let parts =
+        MetastoreDeps { addr: addr.clone(), members, cores: 1, features, ..disk.parts.clone() };
+    let metastore = match MetastoreConfig::default().build(disk.deps.clone(), parts).await {
         Ok(metastore) => metastore,
         Err(error) => {
-            host.shutdown().await;
-            store.close();
+            disk.stop().await;
             return Err(error);
         }
     };
-    let mut routes = tonic::service::RoutesBuilder::default();
-    routes.add_service(PeerServer::server(host.clone()));
-    routes.add_service(metastore.server());
-    routes.add_service(metastore.cluster_server());
-    routes.add_service(metastore.member_server());
-    let listener = TcpListener::bind(addr).await.unwrap();
-    let (clock, tasks) = (deps.clock.clone(), deps.tasks.clone());
-    let router = routes.routes().into_axum_router();
-    deps.tasks.spawn(serve(
-        listener,
-        router,
-        ListenerLimits::default(),
-        clock,
-        tasks,
-        stop.clone(),
-    ));
-    Ok(TestMember { metastore, store, host, deps, stop })
+    let routes = tonic::service::Routes::new(PeerServer::server(disk.parts.host.clone()))
+        .add_service(metastore.server())
+        .add_service(metastore.cluster_server())
+        .add_service(metastore.member_server());
+    disk.serve(TcpListener::bind(addr).await.unwrap(), routes);
+    Ok(TestMember { metastore, disk })
 }
 
 impl TestMember {
     async fn stop(self) {
-        self.host.shutdown().await;
-        self.stop.stop();
-        self.deps.tasks.finish().await;
-        self.store.close();
-    }
-
-    fn catalog(&self) -> MetastoreServiceClient<Channel> {
-        MetastoreServiceClient::new(Channel::local(self.metastore.server()))
+        self.disk.stop().await;
     }
 
     fn cluster(&self) -> ClusterServiceClient<Channel> {
         ClusterServiceClient::new(Channel::local(self.metastore.cluster_server()))
-    }
-
-    async fn register(&self, name: &str) -> CommandOutcome {
-        let command = CatalogCommand::RegisterNode(RegisterNode {
-            node: NodeId::parse(name).unwrap(),
-            addr: "localhost:1".to_owned(),
-            zone: String::new(),
-            capacity: 1,
-            roles: RoleSet::ALL,
-            features: FeatureRange::SUPPORTED,
-        });
-        let command = Bytes::from(command.encode(UnixNanos(5)));
-        let response = self.catalog().apply(ApplyRequest { command }).await.unwrap().into_inner();
-        CommandOutcome::decode(&response.outcome).unwrap()
-    }
-
-    async fn view(&self) -> CatalogView {
-        let response = self.catalog().view(ViewRequest::default()).await.unwrap().into_inner();
-        CatalogView::decode(&response.view).unwrap()
     }
 
     /// The names of the nodes, from a topology watch.
@@ -150,6 +84,20 @@ async fn with_timeout<T>(work: impl Future<Output = T>) -> T {
     Clock::system().timeout(TIMEOUT, work).await.unwrap()
 }
 
+/// Three members of these releases that have found each other, with their disks and addresses.
+async fn start_cluster(
+    releases: [FeatureRange; 3],
+) -> (Vec<TempDir>, Vec<String>, Vec<TestMember>) {
+    let dirs: Vec<TempDir> = (0..3).map(|_| tempfile::tempdir().unwrap()).collect();
+    let (addrs, mut members) = (addresses(), Vec::new());
+    for ((dir, addr), release) in dirs.iter().zip(&addrs).zip(releases) {
+        members.push(open_as(dir.path(), addr, &addrs, release).await.unwrap());
+    }
+    let formed = join_all(members.iter().map(|member| member.metastore.bootstrap()));
+    with_timeout(formed).await.into_iter().for_each(|formed| formed.unwrap());
+    (dirs, addrs, members)
+}
+
 fn addresses() -> Vec<String> {
     // Held until all are known, so that no two are the same.
     let held: Vec<_> =
@@ -159,20 +107,13 @@ fn addresses() -> Vec<String> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_cluster_bootstraps_once_and_survives_a_lost_disk() {
-    let dirs: Vec<TempDir> = (0..3).map(|_| tempfile::tempdir().unwrap()).collect();
-    let addrs = addresses();
-    let mut members = Vec::new();
-    for (dir, addr) in dirs.iter().zip(&addrs) {
-        members.push(open(dir.path(), addr, &addrs).await);
-    }
-    let formed = join_all(members.iter().map(|member| member.metastore.bootstrap()));
-    with_timeout(formed).await.into_iter().for_each(|formed| formed.unwrap());
-    let cluster = members[0].view().await.cluster.unwrap();
+    let (_dirs, addrs, mut members) = start_cluster([FeatureRange::SUPPORTED; 3]).await;
+    let cluster = view(&members[0].metastore).await.cluster.unwrap();
     for (at, member) in members.iter().enumerate() {
-        assert_eq!(member.register(&format!("n{at}")).await, CommandOutcome::NodeRegistered);
+        register(&member.metastore, &format!("n{at}")).await;
         // What one member has acknowledged, every member knows.
         for other in &members {
-            assert_eq!(other.view().await.cluster, Some(cluster));
+            assert_eq!(view(&other.metastore).await.cluster, Some(cluster));
         }
     }
     for member in &members {
@@ -194,13 +135,13 @@ async fn a_cluster_bootstraps_once_and_survives_a_lost_disk() {
     let empty = tempfile::tempdir().unwrap();
     let back = open(empty.path(), &addrs[0], &addrs).await;
     with_timeout(back.metastore.bootstrap()).await.unwrap();
-    assert_eq!(back.view().await.cluster, Some(cluster));
+    assert_eq!(view(&back.metastore).await.cluster, Some(cluster));
     let status = back.cluster().status(StatusRequest {}).await.unwrap().into_inner();
     assert_eq!(status.voters.len(), 3, "the vote of the one it was is gone");
 
     // The new replica votes: with another member down, there is still a majority.
     members.remove(0).stop().await;
-    assert_eq!(with_timeout(back.register("n9")).await, CommandOutcome::NodeRegistered);
+    with_timeout(register(&back.metastore, "n9")).await;
     assert_eq!(with_timeout(members[0].watched_nodes(4)).await.len(), 4);
     members.remove(0).stop().await;
     back.stop().await;
@@ -225,22 +166,14 @@ fn release(oldest: u32, newest: u32) -> FeatureRange {
 impl TestMember {
     /// Registers a node like a starting process of that release.
     async fn start_as(&self, name: &str, addr: &str, features: FeatureRange) -> CommandOutcome {
-        let command = CatalogCommand::RegisterNode(RegisterNode {
-            node: NodeId::parse(name).unwrap(),
-            addr: addr.to_owned(),
-            zone: String::new(),
-            capacity: 1,
-            roles: RoleSet::METASTORE,
-            features,
-        });
-        let command = Bytes::from(command.encode(UnixNanos(5)));
-        let response = self.catalog().apply(ApplyRequest { command }).await.unwrap().into_inner();
-        CommandOutcome::decode(&response.outcome).unwrap()
+        let (addr, roles) = (addr.to_owned(), RoleSet::METASTORE);
+        apply(local(&self.metastore), RegisterNode { addr, roles, features, ..registration(name) })
+            .await
     }
 
     fn control(&self) {
-        let (metastore, stop) = (self.metastore.clone(), self.stop.clone());
-        self.deps.tasks.spawn(async move { metastore.run(stop).await });
+        let (metastore, stop) = (self.metastore.clone(), self.disk.parts.stop.clone());
+        self.disk.deps.tasks.spawn(async move { metastore.run(stop).await });
     }
 
     /// Sends a heartbeat of that node, and returns the level and the nodes that hold it back.
@@ -273,14 +206,7 @@ impl TestMember {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_old_catalog_is_raised_once_no_old_member_runs() {
-    let dirs: Vec<TempDir> = (0..3).map(|_| tempfile::tempdir().unwrap()).collect();
-    let addrs = addresses();
-    let mut members = Vec::new();
-    for (dir, addr) in dirs.iter().zip(&addrs) {
-        members.push(open_as(dir.path(), addr, &addrs, release(1, 7)).await.unwrap());
-    }
-    let formed = join_all(members.iter().map(|member| member.metastore.bootstrap()));
-    with_timeout(formed).await.into_iter().for_each(|formed| formed.unwrap());
+    let (dirs, addrs, mut members) = start_cluster([release(1, 7); 3]).await;
     let level = |member: &TestMember| member.metastore.inspect(CatalogState::feature_level);
 
     // A rolling upgrade does not get past its first member, which can be taken back.
@@ -299,7 +225,7 @@ async fn an_old_catalog_is_raised_once_no_old_member_runs() {
     let started = join_all([first.metastore.bootstrap(), second.metastore.bootstrap()]);
     with_timeout(started).await.into_iter().for_each(|started| started.unwrap());
     // A view waits until the member has applied all that is committed.
-    second.view().await;
+    view(&second.metastore).await;
     assert_eq!(level(&second), FeatureLevel::OLDEST);
     first.stop().await;
     second.stop().await;
@@ -307,15 +233,8 @@ async fn an_old_catalog_is_raised_once_no_old_member_runs() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_level_rises_with_the_last_member_and_keeps_older_releases_out() {
-    let dirs: Vec<TempDir> = (0..3).map(|_| tempfile::tempdir().unwrap()).collect();
-    let addrs = addresses();
     let mut releases = [release(1, 2), release(1, 2), release(1, 1)];
-    let mut members = Vec::new();
-    for ((dir, addr), release) in dirs.iter().zip(&addrs).zip(releases) {
-        members.push(open_as(dir.path(), addr, &addrs, release).await.unwrap());
-    }
-    let formed = join_all(members.iter().map(|member| member.metastore.bootstrap()));
-    with_timeout(formed).await.into_iter().for_each(|formed| formed.unwrap());
+    let (dirs, addrs, mut members) = start_cluster(releases).await;
     for (at, member) in members.iter().enumerate() {
         member.control();
         let started = member.start_as(&format!("n{at}"), &addrs[at], releases[at]).await;
