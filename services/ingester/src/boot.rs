@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use clew_bucket::Bucket;
 use clew_catalog::{
-    DiskId, FeatureRange, RegisterNode, ReplicaId, RoleSet, SharedTopology, Topology,
+    DiskId, FeatureRange, IssueReplicaId, RegisterNode, ReplicaId, RoleSet, SharedTopology,
+    Topology,
 };
 use clew_cluster_client::{MetastoreClient, ShardClient};
 use clew_engine::{QueryEngine, QueryLimits};
@@ -27,6 +28,7 @@ use crate::hosting::{HostedShards, ShardHost};
 use crate::metrics::IngesterMetrics;
 use crate::registration::NodeRegistration;
 use crate::service::ShardServer;
+use crate::shard::ShardDeps;
 use crate::{IngesterConfig, IngesterError};
 
 /// The file in the data directory that names this disk.
@@ -88,7 +90,7 @@ impl IngesterConfig {
             }
             let metastore = MetastoreClient::new(parts.metastore.clone(), deps.clock.clone());
             let mut registration = node_registration(&deps, &parts)?;
-            registration.join(&metastore).await?;
+            let replica = registration.join(&metastore).await?;
             let config = Arc::new(self);
             let metrics = IngesterMetrics::new(&deps.metrics);
             let hosted = HostedShards::default();
@@ -102,10 +104,7 @@ impl IngesterConfig {
                 topology: parts.topology.clone(),
                 clock: deps.clock.clone(),
             };
-            let hosting = ShardHost {
-                replica: registration.replica()?,
-                registration,
-                host: parts.host,
+            let shared = ShardDeps {
                 peers: ShardClient::new(parts.pool, parts.topology.clone(), deps.clock.clone()),
                 map_history: Arc::default(),
                 budget: Arc::new(HeadMemory::new(config.head_bytes_max.as_usize())),
@@ -116,6 +115,12 @@ impl IngesterConfig {
                 metastore,
                 metrics,
                 topology: parts.topology,
+            };
+            let hosting = ShardHost {
+                replica,
+                registration,
+                host: parts.host,
+                shared,
                 hosted,
                 applied_revision: watch::Sender::new(None),
                 running: std::collections::BTreeMap::new(),
@@ -141,7 +146,7 @@ impl Ingester {
         IngesterHandle {
             hosted: self.hosting.hosted.clone(),
             applied_revision: self.hosting.applied_revision.subscribe(),
-            topology: self.hosting.topology.clone(),
+            topology: self.hosting.shared.topology.clone(),
         }
     }
 
@@ -164,10 +169,8 @@ impl IngesterHandle {
     pub fn ready(&self) -> BoxFuture<'_, Result<(), IngesterError>> {
         Box::pin(async move {
             let mut applied_revision = self.applied_revision.clone();
-            applied_revision
-                .wait_for(Option::is_some)
-                .await
-                .map_err(|_| IngesterError::Stopping)?;
+            let applied = applied_revision.wait_for(Option::is_some);
+            applied.await.map_err(|_| IngesterError::Stopping)?;
             loop {
                 let shards = self.hosted.all();
                 let serve =
@@ -232,7 +235,8 @@ fn node_registration(deps: &Deps, parts: &IngesterDeps) -> Result<NodeRegistrati
     let groups = parts.host.store().groups_on_disk()?;
     let mut shards = groups.iter().filter(|(group, _)| *group != GroupId::Metastore);
     let holds = shards.next().map(|(_, replica)| ReplicaId(replica.0));
-    Ok(NodeRegistration::new(register, disk, holds))
+    let issue = IssueReplicaId { disk, node: parts.node.clone(), holds };
+    Ok(NodeRegistration { register, issue, since: 0 })
 }
 
 /// The id of the disk the data directory is on, made at the first start.

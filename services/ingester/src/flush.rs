@@ -48,10 +48,8 @@ struct BuiltObject {
 enum RegistrationOutcome {
     /// The object is in the catalog.
     Registered,
-    /// Another leader has advanced the watermark.
-    Superseded,
-    /// The catalog is older than the log.
-    Behind,
+    /// Another leader has advanced the watermark, or the catalog is older than the log.
+    OtherWatermark,
     /// The catalog will never accept the object.
     Refused(&'static str),
 }
@@ -119,8 +117,7 @@ impl Shard {
         self.set_flush_dependency(FlushDependency::Metastore);
         match self.timed("register", self.register(&object)).await {
             RegistrationOutcome::Registered => {}
-            RegistrationOutcome::Superseded => return Ok(Some(LeadershipEnd::Restart)),
-            RegistrationOutcome::Behind => return Ok(Some(LeadershipEnd::Restart)),
+            RegistrationOutcome::OtherWatermark => return Ok(Some(LeadershipEnd::Restart)),
             RegistrationOutcome::Refused(reason) => {
                 self.report_stopped(reason);
                 return Ok(Some(LeadershipEnd::Stopped));
@@ -229,13 +226,14 @@ impl Shard {
                 Ok(FlushOutcome::Applied | FlushOutcome::AlreadyApplied) => {
                     return RegistrationOutcome::Registered;
                 }
-                Ok(FlushOutcome::Superseded { .. }) => return RegistrationOutcome::Superseded,
                 Ok(FlushOutcome::IncarnationClosed { .. }) => {
                     return RegistrationOutcome::Refused("the shard already has a newer log");
                 }
-                Ok(FlushOutcome::UnknownShard | FlushOutcome::OutOfOrder { .. }) => {
-                    return RegistrationOutcome::Behind;
-                }
+                Ok(
+                    FlushOutcome::Superseded { .. }
+                    | FlushOutcome::UnknownShard
+                    | FlushOutcome::OutOfOrder { .. },
+                ) => return RegistrationOutcome::OtherWatermark,
                 Err(error) if error.kind() == ErrorKind::Invalid => {
                     tracing::error!(shard = self.shard.0, %error, "the catalog refused a flush");
                     return RegistrationOutcome::Refused("the catalog refuses the object");

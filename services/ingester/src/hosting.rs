@@ -14,27 +14,21 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use clew_bucket::Bucket;
 use clew_catalog::{
-    ClaimLog, ClaimLogOutcome, Incarnation, ReplicaId, ShardLeadership, ShardPlacement,
-    SharedTopology, Topology,
+    ClaimLog, ClaimLogOutcome, Incarnation, ReplicaId, ShardLeadership, ShardPlacement, Topology,
 };
-use clew_cluster_client::{MetastoreClient, ShardClient};
 use clew_proto::metastore::v1::ReplicaReport;
 use clew_raft::{
     GroupId, GroupMembers, GroupOptions, GroupSpec, NodeAddr, RaftHost, ReplicaExit, ShardGroup,
 };
 use clew_ring::ShardId;
-use clew_runtime::{Backoff, Deps, StopToken, TaskSpawner};
+use clew_runtime::{Backoff, StopToken};
 use parking_lot::RwLock;
 use tokio::sync::{Notify, oneshot, watch};
 
-use crate::head::HeadMemory;
-use crate::metrics::IngesterMetrics;
-use crate::moved::MapHistoryCache;
+use crate::IngesterError;
 use crate::registration::NodeRegistration;
-use crate::shard::{Shard, ShardParts};
-use crate::{IngesterConfig, IngesterError};
+use crate::shard::{Shard, ShardDeps};
 
 /// The largest log entry. Entries are limited to `entry_bytes_max`, but a batch with a single
 /// larger span is written as a whole, and the distributor accepts spans of up to 16 MiB.
@@ -89,16 +83,7 @@ pub(crate) struct ShardHost {
     pub(crate) replica: ReplicaId,
     pub(crate) registration: NodeRegistration,
     pub(crate) host: RaftHost,
-    pub(crate) config: Arc<IngesterConfig>,
-    pub(crate) deps: Deps,
-    pub(crate) bucket: Bucket,
-    pub(crate) metastore: MetastoreClient,
-    pub(crate) peers: ShardClient,
-    pub(crate) map_history: Arc<MapHistoryCache>,
-    pub(crate) budget: Arc<HeadMemory>,
-    pub(crate) flush_tasks: TaskSpawner,
-    pub(crate) metrics: IngesterMetrics,
-    pub(crate) topology: watch::Receiver<SharedTopology>,
+    pub(crate) shared: ShardDeps,
     pub(crate) hosted: HostedShards,
     /// The latest topology revision whose replicas have been opened.
     pub(crate) applied_revision: watch::Sender<Option<u64>>,
@@ -109,7 +94,6 @@ pub(crate) struct ShardHost {
 
 /// An open replica and the handles of its tasks.
 pub(crate) struct RunningShard {
-    incarnation: Incarnation,
     shard: Arc<Shard>,
     /// Stops the head and the leader's tasks.
     stop: StopToken,
@@ -135,7 +119,7 @@ impl RunningShard {
 impl ShardHost {
     /// Follows the topology until `stop`, then stops everything in order.
     pub(crate) async fn run(mut self, stop: StopToken) {
-        let mut topology = self.topology.clone();
+        let mut topology = self.shared.topology.clone();
         let mut failures = 0u32;
         loop {
             let now = topology.borrow_and_update().clone();
@@ -144,7 +128,7 @@ impl ShardHost {
                 tokio::select! {
                     biased;
                     changed = topology.changed() => Some(changed),
-                    () = self.deps.clock.sleep(BACKOFF.delay(failures)), if !is_done => None,
+                    () = self.shared.deps.clock.sleep(BACKOFF.delay(failures)), if !is_done => None,
                     () = self.reopen.notified() => None,
                 }
             };
@@ -158,13 +142,8 @@ impl ShardHost {
             }
             failures = if is_done { 0 } else { failures.saturating_add(1) };
         }
-        let running: Vec<ShardId> = self.running.keys().copied().collect();
-        for shard in &running {
-            if let Some(running) = self.running.get(shard) {
-                running.shard.close();
-            }
-        }
-        for shard in running {
+        self.running.values().for_each(|running| running.shard.close());
+        for shard in Vec::from_iter(self.running.keys().copied()) {
             self.close(shard).await;
         }
     }
@@ -197,16 +176,10 @@ impl ShardHost {
                 is_done = false;
             }
         }
-        let gone: Vec<ShardId> = self
-            .running
-            .iter()
-            .filter(|(id, running)| {
-                desired
-                    .get(*id)
-                    .is_none_or(|placement| placement.incarnation != running.incarnation)
-            })
-            .map(|(id, _)| *id)
-            .collect();
+        let is_gone = |(id, running): &(&ShardId, &RunningShard)| {
+            desired.get(*id).is_none_or(|wanted| wanted.incarnation != running.shard.incarnation)
+        };
+        let gone: Vec<ShardId> = self.running.iter().filter(is_gone).map(|(id, _)| *id).collect();
         for shard in gone {
             let Some(closed) = self.close(shard).await else { continue };
             // The replica may have been added again while it was closing.
@@ -277,7 +250,7 @@ impl ShardHost {
     /// Whether the log has made this replica a member since the last report to the catalog. The
     /// leader may follow a later topology, which wants the replica again, and rely on its entries.
     fn was_readded(&self, placement: &ShardPlacement, running: &RunningShard) -> bool {
-        placement.incarnation == running.incarnation
+        placement.incarnation == running.shard.incarnation
             && placement.lead.as_ref().is_some_and(|reported| {
                 is_member_since_report(&running.shard.group.members(), self.replica, reported)
             })
@@ -298,7 +271,7 @@ impl ShardHost {
             bootstrap: begins.then(|| voters.collect()),
             options: GroupOptions {
                 payload_bytes_max: PAYLOAD_BYTES_MAX,
-                ..GroupOptions::default().with_heartbeat(self.config.raft_heartbeat.0)
+                ..GroupOptions::default().with_heartbeat(self.shared.config.raft_heartbeat.0)
             },
         };
         let group: ShardGroup = self.host.open_shard(spec).await?;
@@ -309,40 +282,21 @@ impl ShardHost {
             revision = topology.revision,
             "replica opened"
         );
-        let shard = Shard::new(ShardParts {
-            shard: placement.shard,
-            incarnation: placement.incarnation,
-            group,
-            config: self.config.clone(),
-            deps: self.deps.clone(),
-            bucket: self.bucket.clone(),
-            metastore: self.metastore.clone(),
-            peers: self.peers.clone(),
-            map_history: self.map_history.clone(),
-            budget: self.budget.clone(),
-            flush_tasks: self.flush_tasks.clone(),
-            metrics: self.metrics.clone(),
-            topology: self.topology.clone(),
-        });
+        let shard = Shard::new(placement, group, self.shared.clone());
         shard.head.set_feature_level(topology.feature_level);
         let stop = StopToken::new();
         let (done, appended) = oneshot::channel();
         let appends = shard.clone();
-        self.deps.tasks.spawn(async move {
+        self.shared.deps.tasks.spawn(async move {
             appends.run_appends().await;
             drop(done);
         });
-        self.deps.tasks.spawn(shard.clone().run_head(stop.clone()));
+        self.shared.deps.tasks.spawn(shard.clone().run_head(stop.clone()));
         let may_reopen = Arc::<AtomicBool>::default();
-        self.deps.tasks.spawn(self.run_leader_loop(
-            shard.clone(),
-            stop.clone(),
-            may_reopen.clone(),
-        ));
+        let leader_loop = self.run_leader_loop(shard.clone(), stop.clone(), may_reopen.clone());
+        self.shared.deps.tasks.spawn(leader_loop);
         self.hosted.0.write().insert(placement.shard, shard.clone());
-        let incarnation = placement.incarnation;
-        let running = RunningShard { incarnation, shard, stop, appended, may_reopen };
-        self.running.insert(placement.shard, running);
+        self.running.insert(placement.shard, RunningShard { shard, stop, appended, may_reopen });
         Ok(())
     }
 
@@ -354,10 +308,10 @@ impl ShardHost {
         stop: StopToken,
         may_reopen: Arc<AtomicBool>,
     ) -> impl Future<Output = ()> + use<> {
-        let progress = shard.clone().run_leader_loop(self.topology.clone(), stop.clone());
-        let (clock, reopen) = (self.deps.clock.clone(), self.reopen.clone());
+        let progress = shard.clone().run_leader_loop(self.shared.topology.clone(), stop.clone());
+        let (clock, reopen) = (self.shared.deps.clock.clone(), self.reopen.clone());
         let disk_failed = self.host.store().failed();
-        let stopped = self.metrics.replicas_stopped.clone();
+        let stopped = self.shared.metrics.replicas_stopped.clone();
         async move {
             progress.await;
             let ending = shard.group.exit_reason();
@@ -387,14 +341,14 @@ impl ShardHost {
 
     /// Reports the node and its disk to a restored catalog that does not know them yet.
     async fn reregister(&mut self, topology: &Topology) -> bool {
-        let disk = self.registration.disk;
+        let disk = self.registration.issue.disk;
         let is_known = topology.replicas.iter().any(|info| info.disk == disk);
         if is_known || topology.revision < self.registration.since {
             return true;
         }
         tracing::warn!(replica = %self.replica, "the catalog does not know this disk: registering \
                                                  it again");
-        let joined = self.registration.join(&self.metastore).await;
+        let joined = self.registration.join(&self.shared.metastore).await;
         if let Err(error) = &joined {
             tracing::warn!(%error, "cannot register the disk yet");
         }
@@ -424,14 +378,13 @@ impl ShardHost {
         on_disk: &BTreeSet<(ShardId, Incarnation)>,
     ) -> bool {
         let mut is_done = true;
-        for (shard, incarnation) in on_disk {
-            let (shard, incarnation) = (*shard, *incarnation);
+        for &(shard, incarnation) in on_disk {
             let placement = topology.shards.get(&shard).filter(|placement| placement.awaits_leader);
             if placement.is_none_or(|placement| placement.incarnation >= incarnation) {
                 continue;
             }
             let claim = ClaimLog { shard, incarnation, replica: self.replica };
-            match self.metastore.apply(claim).await {
+            match self.shared.metastore.apply(claim).await {
                 Ok(ClaimLogOutcome::Claimed) => {
                     tracing::warn!(%shard, %incarnation, "reported a log that the catalog did not \
                                                           know");

@@ -57,12 +57,8 @@ pub(crate) fn overlaps(one: TimeInterval, other: TimeInterval) -> bool {
 }
 
 pub(crate) fn widen(period: TimeInterval, by: Duration) -> TimeInterval {
-    let by = nanos(by);
+    let by = u64::try_from(by.as_nanos()).unwrap_or(u64::MAX);
     TimeInterval { start: period.start.saturating_sub(by), end: period.end.saturating_add(by) }
-}
-
-fn nanos(duration: Duration) -> u64 {
-    u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
 }
 
 #[cfg(test)]

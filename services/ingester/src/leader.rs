@@ -152,11 +152,8 @@ impl Shard {
             }
             for learner in self.group.members().learners.into_keys() {
                 if !desired.contains(&learner) {
-                    self.with_timeout(
-                        MEMBERSHIP_CHANGE_TIMEOUT,
-                        self.group.remove_learner(learner),
-                    )
-                    .await?;
+                    let removed = self.group.remove_learner(learner);
+                    self.with_timeout(MEMBERSHIP_CHANGE_TIMEOUT, removed).await?;
                 }
             }
             self.report_leadership(progress).await?;
@@ -165,20 +162,9 @@ impl Shard {
             self.deps.clock.monotonic().saturating_sub(progress.leads_since) >= TRANSFER_DELAY;
         match placement.placed.first().copied().map(raft_replica) {
             Some(first) if first != own && (has_settled || !desired.contains(&own)) => {
-                let transferred = self.group.transfer_leadership(first, TRANSFER_TIMEOUT).await;
+                self.transfer_leadership(first).await;
                 // If the transfer failed, wait for another delay before the next attempt.
                 progress.leads_since = self.deps.clock.monotonic();
-                match transferred {
-                    Ok(()) => {
-                        tracing::info!(shard = self.shard.0, to = %first, "handed the leadership \
-                                                                           over");
-                    }
-                    Err(error) => {
-                        tracing::info!(shard = self.shard.0, to = %first, %error, "could not hand \
-                                                                                   the leadership \
-                                                                                   over");
-                    }
-                }
             }
             _ => {}
         }
@@ -236,15 +222,15 @@ impl Shard {
             if !self.group.leadership().borrow().is_leader {
                 return;
             }
-            match self.group.transfer_leadership(other, TRANSFER_TIMEOUT).await {
-                Ok(()) => {
-                    tracing::info!(shard = self.shard.0, to = %other, "handed the leadership over");
-                }
-                Err(error) => {
-                    tracing::info!(shard = self.shard.0, to = %other, %error, "could not hand the \
-                                                                               leadership over");
-                }
-            }
+            self.transfer_leadership(other).await;
+        }
+    }
+
+    async fn transfer_leadership(&self, to: clew_raft::ReplicaId) {
+        let shard = self.shard.0;
+        match self.group.transfer_leadership(to, TRANSFER_TIMEOUT).await {
+            Ok(()) => tracing::info!(shard, %to, "handed the leadership over"),
+            Err(error) => tracing::info!(shard, %to, %error, "could not hand the leadership over"),
         }
     }
 }
@@ -276,13 +262,7 @@ mod tests {
 
     #[test]
     fn rejected_reports_back_off() {
-        let lead = |term| ShardLeadership {
-            term,
-            leader: ReplicaId(1),
-            members_index: 3,
-            voters: vec![],
-            learners: vec![],
-        };
+        let lead = |term| ShardLeadership { term, ..ShardLeadership::default() };
         let mut refused = None;
         let mut now = Duration::ZERO;
         let mut reported = 0;

@@ -67,11 +67,7 @@ impl Shard {
     pub(crate) async fn wait_for_generation(&self, generation: u64) -> Result<(), IngesterError> {
         let mut topology = self.topology.clone();
         let known = topology.wait_for(|now| newest(&now.generations) >= generation);
-        match self.deps.clock.timeout(self.config.read_timeout.0, known).await {
-            Some(Ok(_)) => Ok(()),
-            Some(Err(_)) => Err(IngesterError::Stopping),
-            None => Err(IngesterError::TimedOut("the shard map")),
-        }
+        self.wait_for_read("the shard map", known).await
     }
 
     /// Rules out new moved traces, so that queries do not treat the whole head as split.

@@ -49,15 +49,6 @@ impl ShardServer {
         ShardServer(Arc::new(ShardServerInner { shards, clock, engine, reads, metrics }))
     }
 
-    /// Runs a leaf query of `tenant` within the memory budget for reads.
-    async fn read<T>(
-        &self,
-        tenant: &str,
-        part: impl Future<Output = Result<T, IngesterError>>,
-    ) -> Result<T, IngesterError> {
-        self.0.reads.run_leaf(tenant, part).await
-    }
-
     pub(crate) fn server(&self) -> ShardServiceServer<ShardServer> {
         let limit = clew_net::rpc::MESSAGE_BYTES_MAX;
         ShardServiceServer::new(self.clone())
@@ -70,18 +61,20 @@ impl ShardServer {
         self.0.shards.get(shard).ok_or(IngesterError::UnknownShard(shard))
     }
 
-    async fn handle_call<T, F>(&self, method: &'static str, work: F) -> Result<Response<T>, Status>
-    where
-        F: Future<Output = Result<T, IngesterError>>,
-    {
+    async fn handle_call<T>(
+        &self,
+        method: &'static str,
+        work: impl Future<Output = Result<T, IngesterError>>,
+    ) -> Result<Response<T>, Status> {
         let result = self.with_metrics(method, work).await;
         result.map(Response::new).map_err(|error| Status::from(ServiceError::from(error)))
     }
 
-    async fn with_metrics<T, F>(&self, method: &'static str, work: F) -> Result<T, IngesterError>
-    where
-        F: Future<Output = Result<T, IngesterError>>,
-    {
+    async fn with_metrics<T>(
+        &self,
+        method: &'static str,
+        work: impl Future<Output = Result<T, IngesterError>>,
+    ) -> Result<T, IngesterError> {
         let started = self.0.clock.monotonic();
         let result = work.await;
         let outcome = match &result {
@@ -112,7 +105,7 @@ impl ShardServer {
                     let part = async {
                         require_complete(self.0.engine.execute(&sources, leaf_operation).await?)
                     };
-                    self.read(tenant, part).await?
+                    self.0.reads.run_leaf(tenant, part).await?
                 }
                 HeadSources::Behind(_) | HeadSources::TooOld(_) => LeafResult::Moved(Moved {}),
             })

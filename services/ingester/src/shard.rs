@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use clew_bucket::Bucket;
-use clew_catalog::{Incarnation, LogPosition, SharedTopology};
+use clew_catalog::{Incarnation, LogPosition, ShardPlacement, SharedTopology};
 use clew_cluster_client::{MetastoreClient, ShardClient};
 use clew_proto::shard::v1::Batch;
 use clew_raft::{LogId, ReplicaId, ShardGroup};
@@ -42,11 +42,9 @@ const AGE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// The pause before leading again, so that a failing step is not repeated in a tight loop.
 const LEAD_PAUSE: Duration = Duration::from_millis(100);
 
-/// What a shard is built from.
-pub(crate) struct ShardParts {
-    pub(crate) shard: ShardId,
-    pub(crate) incarnation: Incarnation,
-    pub(crate) group: ShardGroup,
+/// What all shards of a process share.
+#[derive(Clone)]
+pub(crate) struct ShardDeps {
     pub(crate) config: Arc<IngesterConfig>,
     pub(crate) deps: Deps,
     pub(crate) bucket: Bucket,
@@ -111,9 +109,13 @@ pub(crate) enum LeadershipEnd {
 }
 
 impl Shard {
-    pub(crate) fn new(parts: ShardParts) -> Arc<Shard> {
-        let ShardParts { shard, incarnation, group, config, deps, bucket, .. } = parts;
-        let (metastore, budget, metrics) = (parts.metastore, parts.budget, parts.metrics);
+    pub(crate) fn new(
+        placement: &ShardPlacement,
+        group: ShardGroup,
+        parts: ShardDeps,
+    ) -> Arc<Shard> {
+        let ShardPlacement { shard, incarnation, .. } = *placement;
+        let ShardDeps { config, deps, bucket, metastore, budget, metrics, .. } = parts;
         let label = shard.0.to_string();
         let gauges = ShardGauges {
             watermark: metrics.watermark.with_label_values(&[&label]),
@@ -240,11 +242,17 @@ impl Shard {
     pub(crate) async fn consumed(&self, index: u64) -> Result<(), IngesterError> {
         let mut consumed = self.head.consumed();
         let reached = consumed.wait_for(|at| *at >= index);
-        match self.deps.clock.timeout(self.config.read_timeout.0, reached).await {
-            Some(Ok(_)) => Ok(()),
-            Some(Err(_)) => Err(IngesterError::Stopping),
-            None => Err(IngesterError::TimedOut("the head to catch up")),
-        }
+        self.wait_for_read("the head to catch up", reached).await
+    }
+
+    /// Waits for a watch channel, for as long as a read may wait.
+    pub(crate) async fn wait_for_read<T>(
+        &self,
+        what: &'static str,
+        reached: impl Future<Output = Result<T, watch::error::RecvError>>,
+    ) -> Result<(), IngesterError> {
+        let reached = self.deps.clock.timeout(self.config.read_timeout.0, reached).await;
+        reached.ok_or(IngesterError::TimedOut(what))?.map(drop).map_err(|_| IngesterError::Stopping)
     }
 
     /// Refuses new batches; queued ones are still appended.

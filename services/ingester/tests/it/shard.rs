@@ -104,6 +104,13 @@ struct RunningIngester {
     stop: StopToken,
 }
 
+/// A new cluster with the default settings.
+async fn start_new() -> (tempfile::TempDir, RunningIngester) {
+    let dir = tempfile::tempdir().unwrap();
+    let running = start(dir.path(), new_catalog(), IngesterConfig::default()).await;
+    (dir, running)
+}
+
 async fn start(
     dir: &Path,
     metastore: FakeMetastore,
@@ -214,15 +221,12 @@ impl RunningIngester {
         let cut_response::CutResult::Taken(taken) = self.cut(tenant, watermark).await else {
             panic!("behind")
         };
-        let incarnation = self.watermark().0;
-        Cut {
-            shard: 0,
-            incarnation,
-            watermark,
-            upto: taken.upto,
-            stretch: taken.stretch,
-            ..Cut::default()
-        }
+        self.to_cut(watermark, &taken)
+    }
+
+    fn to_cut(&self, watermark: u64, taken: &cut_response::Taken) -> Cut {
+        let (incarnation, upto, stretch) = (self.watermark().0, taken.upto, taken.stretch);
+        Cut { shard: 0, incarnation, watermark, upto, stretch, ..Cut::default() }
     }
 
     async fn ask(&mut self, tenant: &str, cut: Cut, leaf_operation: LeafOperation) -> LeafResult {
@@ -307,8 +311,7 @@ fn decode_span_ids(traces: &Bytes) -> Vec<(u8, u8)> {
 
 #[tokio::test]
 async fn acknowledged_spans_are_in_the_head_or_in_blocks_once() {
-    let dir = tempfile::tempdir().unwrap();
-    let mut running = start(dir.path(), new_catalog(), IngesterConfig::default()).await;
+    let (_dir, mut running) = start_new().await;
     running.append("a", &[(1, 1), (2, 1)]).await;
     running.append("b", &[(1, 9)]).await;
     assert_eq!(running.head("a", 0, &[1, 2]).await, [(1, 1), (2, 1)]);
@@ -325,8 +328,7 @@ async fn acknowledged_spans_are_in_the_head_or_in_blocks_once() {
 
 #[tokio::test]
 async fn a_cut_reads_the_same_after_flushes() {
-    let dir = tempfile::tempdir().unwrap();
-    let mut running = start(dir.path(), new_catalog(), IngesterConfig::default()).await;
+    let (_dir, mut running) = start_new().await;
     let empty = running.take_cut("a", 0).await;
     running.append("a", &[(1, 1)]).await;
     let cut = running.take_cut("a", 0).await;
@@ -342,8 +344,7 @@ async fn a_cut_reads_the_same_after_flushes() {
 
 #[tokio::test]
 async fn a_cut_does_not_wait_for_heavy_work() {
-    let dir = tempfile::tempdir().unwrap();
-    let mut running = start(dir.path(), new_catalog(), IngesterConfig::default()).await;
+    let (_dir, mut running) = start_new().await;
     let Deps { tasks, clock, .. } = running.deps.clone();
     let mut busy = Vec::new();
     for _ in 0..2 {
@@ -361,8 +362,7 @@ async fn a_cut_does_not_wait_for_heavy_work() {
 
 #[tokio::test]
 async fn a_replica_that_stops_by_itself_is_opened_again() {
-    let dir = tempfile::tempdir().unwrap();
-    let mut running = start(dir.path(), new_catalog(), IngesterConfig::default()).await;
+    let (_dir, mut running) = start_new().await;
     running.append("a", &[(1, 1)]).await;
     running.host.shutdown().await;
     let clock = running.deps.clock.clone();
@@ -380,8 +380,7 @@ async fn a_replica_that_stops_by_itself_is_opened_again() {
 
 #[tokio::test]
 async fn a_reader_behind_is_given_the_objects_that_cover_the_difference() {
-    let dir = tempfile::tempdir().unwrap();
-    let mut running = start(dir.path(), new_catalog(), IngesterConfig::default()).await;
+    let (_dir, mut running) = start_new().await;
     let mut borders = vec![0];
     for span in 1..4 {
         running.append("a", &[(1, span)]).await;
@@ -409,8 +408,7 @@ async fn a_reader_behind_is_given_the_objects_that_cover_the_difference() {
 
 #[tokio::test]
 async fn a_trace_that_goes_on_after_a_flush_is_named_as_split() {
-    let dir = tempfile::tempdir().unwrap();
-    let mut running = start(dir.path(), new_catalog(), IngesterConfig::default()).await;
+    let (_dir, mut running) = start_new().await;
     running.append("a", &[(1, 1)]).await;
     running.flush().await;
     running.append("a", &[(1, 2), (7, 1)]).await;
@@ -424,15 +422,7 @@ async fn a_trace_that_goes_on_after_a_flush_is_named_as_split() {
         split_ids: taken.split_ids.clone(),
         ..SearchRequest::default()
     };
-    let (upto, stretch) = (taken.upto, taken.stretch);
-    let cut = Cut {
-        shard: 0,
-        incarnation: running.watermark().0,
-        watermark,
-        upto,
-        stretch,
-        ..Cut::default()
-    };
+    let cut = running.to_cut(watermark, &taken);
     let answer = running.ask(&request.tenant.clone(), cut, LeafOperation::Search(request)).await;
     let LeafResult::Search(found) = answer else { panic!("{answer:?}") };
     let ids: Vec<&[u8]> = found.traces.iter().map(|trace| trace.trace_id.as_ref()).collect();
@@ -583,8 +573,7 @@ async fn acknowledged_spans_are_readable_during_a_bucket_outage() {
 
 #[tokio::test]
 async fn requested_flushes_neither_lose_nor_duplicate_spans() {
-    let dir = tempfile::tempdir().unwrap();
-    let mut running = start(dir.path(), new_catalog(), IngesterConfig::default()).await;
+    let (_dir, mut running) = start_new().await;
     let mut sent = Vec::new();
     for trace in 1..60u8 {
         running.append("a", &[(trace, 1), (trace, 2)]).await;
@@ -626,8 +615,7 @@ async fn a_full_head_asks_the_sender_to_retry() {
 
 #[tokio::test]
 async fn another_incarnation_is_refused() {
-    let dir = tempfile::tempdir().unwrap();
-    let mut running = start(dir.path(), new_catalog(), IngesterConfig::default()).await;
+    let (_dir, mut running) = start_new().await;
     let incarnation = running.watermark().0 + 1;
     let request =
         CutRequest { tenant: "a".to_owned(), shard: 0, incarnation, ..CutRequest::default() };
