@@ -102,12 +102,6 @@ impl Compactor {
     }
 }
 
-impl std::fmt::Debug for Compactor {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("Compactor")
-    }
-}
-
 impl CompactionWorker {
     /// Leases and runs one job after another.
     async fn work(&self, stop: StopToken) {
@@ -129,13 +123,7 @@ impl CompactionWorker {
                 Some(Ok(None)) => {}
                 Some(Err(error)) => tracing::debug!(%error, "cannot get a job now"),
             }
-            if stop
-                .run_until_stopped(self.deps.clock.sleep(self.config.poll_interval.0))
-                .await
-                .is_none()
-            {
-                return;
-            }
+            stop.run_until_stopped(self.deps.clock.sleep(self.config.poll_interval.0)).await;
         }
     }
 

@@ -129,7 +129,7 @@ impl Default for CompactorConfig {
             grace: HumanDuration::seconds(2_400),
             orphan_interval: HumanDuration::seconds(HOUR_SECONDS),
             log_cap: TraceLogCap::default(),
-            trace_horizon: HumanDuration::seconds(HOUR_SECONDS),
+            trace_horizon: hour(),
             rollups: RollupOptions::DEFAULT,
         }
     }

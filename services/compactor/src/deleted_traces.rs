@@ -1,13 +1,14 @@
 //! The traces that pending deletions remove from the inputs of a job.
 
-use clew_catalog::{DeletionId, JobSpec};
+use clew_catalog::{DeletionId, JobSpec, ObjectKey};
 use clew_model::{TenantId, TraceId};
 
 /// Deleted trace IDs in ascending order, each with its deletion.
 pub(crate) type DeletedTraces = Vec<(TraceId, DeletionId)>;
 
-/// The traces of `tenant` that are deleted in an object of that revision.
-pub(crate) fn deleted_traces(spec: &JobSpec, tenant: &TenantId, revision: u64) -> DeletedTraces {
+/// The traces of `tenant` that are deleted in an input.
+pub(crate) fn deleted_traces(spec: &JobSpec, tenant: &TenantId, input: ObjectKey) -> DeletedTraces {
+    let revision = spec.inputs.iter().find(|of| of.key == input).map_or(0, |of| of.revision);
     let concerning =
         spec.deletions.iter().filter(|d| d.tenant == *tenant && d.applies_to(revision));
     let mut deleted_traces: DeletedTraces = concerning

@@ -275,9 +275,7 @@ impl CompactionWorker {
         let lease = self.config.lease.0;
         loop {
             self.deps.clock.sleep(lease / 3).await;
-            let now = self.deps.clock.now_unix().0;
-            let length = u64::try_from(lease.as_nanos()).unwrap_or(u64::MAX);
-            let expires_at = UnixNanos(now.saturating_add(length));
+            let expires_at = self.deps.clock.now_unix().saturating_add(lease);
             match self.metastore.apply(RenewJob { job: spec.job, expires_at }).await {
                 Ok(JobOutcome::Renewed) => {}
                 // The job may just have been committed, with the response still on its way. If not,

@@ -39,8 +39,7 @@ impl LogMerge {
     ) -> LogMerge {
         let deleted = |input: &InputBlock| {
             inject_bug!("bug::logs_outlive_deletion", return Vec::new());
-            let object = spec.inputs.iter().find(|object| object.key == input.object);
-            deleted_traces(spec, tenant, object.map_or(0, |object| object.revision))
+            deleted_traces(spec, tenant, input.object)
         };
         let merge = BlockMerger::new(inputs.iter().map(|input| input.block.clone()).collect());
         LogMerge {

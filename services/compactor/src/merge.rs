@@ -93,9 +93,6 @@ impl TenantMerge {
         sampling: Option<Box<TenantSampler>>,
     ) -> Result<TenantMerge, CompactorError> {
         let tenant = tenant_spec.tenant.clone();
-        let revision = |key: &ObjectKey| {
-            spec.inputs.iter().find(|input| input.key == *key).map_or(0, |input| input.revision)
-        };
         let (config, is_sampled) = (context.config, sampling.is_some());
         let rollup = context.rollup_options(&inputs);
         // Only checkpoints need to know.
@@ -129,10 +126,7 @@ impl TenantMerge {
             next: None,
             logs: LogMerge::new(context, spec, &tenant, &logs, is_sampled),
             objects: inputs.iter().map(|input| input.object).collect(),
-            excluded: inputs
-                .iter()
-                .map(|input| deleted_traces(spec, &tenant, revision(&input.object)))
-                .collect(),
+            excluded: inputs.iter().map(|of| deleted_traces(spec, &tenant, of.object)).collect(),
             split_detector,
             sampling,
             limits,
@@ -167,8 +161,7 @@ impl TenantMerge {
     ) -> Result<Option<OutputBlock>, CompactorError> {
         let mut pages: Vec<(PageRequest, StoredPage)> = Vec::new();
         while let Some(work) = self.work.take() {
-            let task = async { context.deps.tasks.compute(move || advance(work, pages)).await };
-            let (mut work, pause) = context.throttle.paced(task).await??;
+            let (mut work, pause) = compute(context, move || advance(work, pages)).await??;
             match pause {
                 MergeYield::Pages(requests) => {
                     pages = self.read(context.bucket, &requests).await?;
@@ -310,7 +303,7 @@ impl MergeState {
                 let fragment = page.trace(&id, block.records());
                 let fragment = fragment
                     .map_err(|error| corrupt_input_at(&self.objects, request.input, error))?;
-                sampling.subtract_deleted(request.input, fragment);
+                sampling.rollups.subtract_deleted(request.input, fragment);
             }
         }
         let removed = &mut self.counts.removed;
@@ -407,7 +400,7 @@ pub(crate) async fn needs_rewrite(
         return Ok(true);
     }
     for entry in &input.tenants {
-        let excluded = deleted_traces(spec, &entry.tenant, input.revision);
+        let excluded = deleted_traces(spec, &entry.tenant, input.key);
         if excluded.is_empty() {
             continue;
         }

@@ -188,10 +188,7 @@ impl SpanSearch<'_> {
         &self,
         ids: Vec<TraceId>,
     ) -> Result<(BTreeSet<ShardId>, ShardTraces), CompactorError> {
-        let mut rings = Vec::new();
-        for generation in &self.topology.generations {
-            rings.push(self.worker.rings.for_generation(&generation.map).tenant(self.tenant, 0));
-        }
+        let rings = self.worker.rings.for_tenant(&self.topology.generations, self.tenant);
         // A restored catalog may not know the map by which the records were placed.
         let mut homes = BTreeSet::from([self.spec.shard]);
         let (own, mut candidates) = (self.spec.shard, BTreeMap::<ShardId, Vec<TraceId>>::new());

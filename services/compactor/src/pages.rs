@@ -54,13 +54,8 @@ impl InputBlock {
                 Ok(block) => {
                     let checked = block_identity(object, &entry).check(block.footer());
                     checked.map_err(|error| damaged(object, &error.to_string()))?;
-                    return Ok(InputBlock {
-                        object,
-                        entry,
-                        block,
-                        rules: None,
-                        ahead: VecDeque::new(),
-                    });
+                    let ahead = VecDeque::new();
+                    return Ok(InputBlock { object, entry, block, rules: None, ahead });
                 }
                 Err(BlockError::TailTooShort { needed })
                     if needed > tail_length && needed <= entry.length =>

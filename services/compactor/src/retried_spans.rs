@@ -74,13 +74,8 @@ pub(crate) async fn count_retries_once(
         let mut traces: BTreeMap<TraceId, TraceFragments> = BTreeMap::new();
         for (at, block) in expired.iter().enumerate() {
             for fragment in fetch_fragments(context, &block.input, ids).await? {
-                traces
-                    .entry(fragment.id)
-                    .or_default()
-                    .expired
-                    .entry(at)
-                    .or_default()
-                    .push(fragment);
+                let trace = traces.entry(fragment.id).or_default();
+                trace.expired.entry(at).or_default().push(fragment);
             }
         }
         let found = Vec::from_iter(traces.keys().copied());
@@ -103,10 +98,7 @@ async fn find_homes(
     tenant: &TenantId,
     ids: BTreeSet<TraceId>,
 ) -> Result<BTreeSet<ShardId>, CompactorError> {
-    let mut rings = Vec::new();
-    for generation in &topology.generations {
-        rings.push(context.rings.for_generation(&generation.map).tenant(tenant, 0));
-    }
+    let rings = context.rings.for_tenant(&topology.generations, tenant);
     compute(context, move || {
         let mut homes = BTreeSet::new();
         for id in ids {

@@ -26,7 +26,6 @@ use std::collections::BTreeMap;
 
 use clew_block::{BlockError, MergedTrace, RemovedTraces};
 use clew_catalog::{JobSpec, SharedTopology, TenantJobSpec};
-use clew_model::Trace;
 use clew_sampling::TenantSamplingRules;
 
 use self::decisions::{SamplingOutcome, TraceDecision, decide};
@@ -168,11 +167,6 @@ impl TenantSampler {
             self.removed.add(&merged.id);
         }
         Ok(weight)
-    }
-
-    /// Removes one input's fragment of a deleted trace from the rollups.
-    pub(crate) fn subtract_deleted(&mut self, input: usize, fragment: Trace) {
-        self.rollups.subtract_deleted(input, fragment);
     }
 
     pub(crate) fn record_metrics(&self, metrics: &CompactorMetrics) {

@@ -231,17 +231,6 @@ pub enum DistributorBuildError {
     File(String),
 }
 
-impl DistributorBuildError {
-    /// What the caller should do about it.
-    pub const fn kind(&self) -> clew_model::ErrorKind {
-        match self {
-            DistributorBuildError::Setting { .. }
-            | DistributorBuildError::Redaction(_)
-            | DistributorBuildError::File(_) => clew_model::ErrorKind::Invalid,
-        }
-    }
-}
-
 impl DistributorConfig {
     /// Checks every setting.
     ///

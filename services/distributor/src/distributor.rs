@@ -184,30 +184,21 @@ impl DistributorHandle {
         body: Bytes,
         deadline: Option<Duration>,
     ) -> Result<PushOutcome, ServiceError> {
-        self.accept(Signal::Traces, tenant, body, deadline).await
+        let push = async {
+            let permit = self.ingest.traces.admission.admit_complete(body.len())?;
+            let (coding, format) =
+                (ContentEncoding::Identity, BodyFormat::Protobuf(Signal::Traces));
+            let (tenant, raw) = (tenant.clone(), body);
+            self.ingest.ingest(PushRequest { tenant, raw, coding, format, deadline, permit }).await
+        };
+        push.await.map_err(|refusal: PushError| {
+            self.ingest.record_refused_export(Signal::Traces, Some(tenant), &refusal);
+            ServiceError::from(refusal)
+        })
     }
 
     /// The tenants whose spans were lately refused because of a limit or a failure of Clew.
     pub fn recent_refusals(&self) -> Vec<TenantRefusals> {
         self.ingest.refusals.report(self.ingest.deps.clock.monotonic())
-    }
-
-    async fn accept(
-        &self,
-        signal: Signal,
-        tenant: &TenantId,
-        raw: Bytes,
-        deadline: Option<Duration>,
-    ) -> Result<PushOutcome, ServiceError> {
-        let push = async {
-            let permit = self.ingest.admission(signal)?.admit_complete(raw.len())?;
-            let (tenant, coding, format) =
-                (tenant.clone(), ContentEncoding::Identity, BodyFormat::Protobuf(signal));
-            self.ingest.ingest(PushRequest { tenant, raw, coding, format, deadline, permit }).await
-        };
-        push.await.map_err(|refusal: PushError| {
-            self.ingest.record_refused_export(signal, Some(tenant), &refusal);
-            ServiceError::from(refusal)
-        })
     }
 }

@@ -162,7 +162,7 @@ impl SampledRollups {
     }
 
     /// Subtracts what one page of an input has of a deleted trace. Pages must come in order.
-    pub(super) fn subtract_deleted(&mut self, input: usize, fragment: Trace) {
+    pub(crate) fn subtract_deleted(&mut self, input: usize, fragment: Trace) {
         let Some(input) = self.input(input) else { return };
         match &mut input.deleted {
             Some(start) if start.id == fragment.id => start.spans.extend(fragment.spans),

@@ -93,9 +93,3 @@ impl RuleEvaluator {
         (Some(rule.text().to_owned()), decision)
     }
 }
-
-impl std::fmt::Debug for RuleEvaluator {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("RuleEvaluator").finish_non_exhaustive()
-    }
-}

@@ -161,8 +161,7 @@ pub(super) async fn read_traces(
 ) -> Result<Vec<TraceRecord>, CompactorError> {
     let mut traces = Vec::new();
     for input in inputs {
-        let object = spec.inputs.iter().find(|object| object.key == input.object);
-        let deleted = deleted_traces(spec, &input.entry.tenant, object.map_or(0, |o| o.revision));
+        let deleted = deleted_traces(spec, &input.entry.tenant, input.object);
         let table = input.trace_table(context.bucket).await?;
         let read = move || {
             let mut names = RootNames::default();

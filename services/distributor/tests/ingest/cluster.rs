@@ -31,6 +31,9 @@ use tokio::sync::Semaphore;
 use tonic::Status;
 use tower::ServiceExt;
 
+pub(crate) const PROTOBUF: (&str, &str) = ("content-type", "application/x-protobuf");
+pub(crate) const JSON: (&str, &str) = ("content-type", "application/json");
+
 /// The map generation of every cluster here.
 pub(crate) const GENERATION: u64 = 7;
 
@@ -325,7 +328,7 @@ impl Cluster {
 
     /// Posts an OTLP protobuf body.
     pub(crate) async fn post_protobuf(&self, body: impl Into<Body>) -> TestResponse {
-        self.post(&[("content-type", "application/x-protobuf")], body).await
+        self.post(&[PROTOBUF], body).await
     }
 
     /// The metric's line for these labels, without the name.

@@ -8,14 +8,11 @@ use http::{Request, StatusCode};
 use serde_json::{Value, json};
 use tonic::Code;
 
-use crate::cluster::{Cluster, TestResponse};
+use crate::cluster::{Cluster, JSON, PROTOBUF, TestResponse};
 use crate::otlp::{
     CODINGS, frame, json_request, partial_success, request, request_with_resource, resource, span,
     status,
 };
-
-const PROTOBUF: (&str, &str) = ("content-type", "application/x-protobuf");
-const JSON: (&str, &str) = ("content-type", "application/json");
 
 fn field(number: u32, content: &[u8]) -> Vec<u8> {
     let mut out = Vec::new();

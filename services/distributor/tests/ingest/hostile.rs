@@ -13,14 +13,11 @@ use http::StatusCode;
 use hyper::body::Frame;
 use proptest::prelude::*;
 
-use crate::cluster::{Cluster, post};
+use crate::cluster::{Cluster, JSON, PROTOBUF, post};
 use crate::otlp::{
     gzip, json_request, nested_span, partial_success, request, request_with_resource, resource,
     span, status, zstd,
 };
-
-const PROTOBUF: (&str, &str) = ("content-type", "application/x-protobuf");
-const JSON: (&str, &str) = ("content-type", "application/json");
 
 /// 64 MiB of zeros, compressed. That is far more than any limit in the test.
 fn bomb(coding: &str) -> Vec<u8> {

@@ -5,13 +5,10 @@ use clew_distributor::DistributorConfig;
 use http::{Request, StatusCode};
 use serde_json::json;
 
-use crate::cluster::{Cluster, EPOCH, TestResponse, post};
+use crate::cluster::{Cluster, EPOCH, JSON, PROTOBUF, TestResponse, post};
 use crate::otlp::{
     CODINGS, json_request, partial_success, raw_span, request, span, status, trace_id,
 };
-
-const PROTOBUF: (&str, &str) = ("content-type", "application/x-protobuf");
-const JSON: (&str, &str) = ("content-type", "application/json");
 
 #[tokio::test]
 async fn every_encoding_and_compression_stores_the_same_span() {

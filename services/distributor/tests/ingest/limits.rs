@@ -9,11 +9,8 @@ use clew_runtime::error::retry_delay;
 use clew_runtime::units::{ByteSize as Size, HumanDuration};
 use http::StatusCode;
 
-use crate::cluster::{Cluster, ShardBehaviour};
+use crate::cluster::{Cluster, JSON, PROTOBUF, ShardBehaviour};
 use crate::otlp::{json_request, request, span, status};
-
-const PROTOBUF: (&str, &str) = ("content-type", "application/x-protobuf");
-const JSON: (&str, &str) = ("content-type", "application/json");
 
 #[tokio::test]
 async fn an_overloaded_shard_is_answered_429_with_its_hint() {
