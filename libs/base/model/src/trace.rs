@@ -69,6 +69,14 @@ pub struct SpanRecord {
     pub bytes: Bytes,
 }
 
+#[cfg(test)]
+impl SpanRecord {
+    /// A span without a resource or a scope.
+    pub(crate) fn bare(bytes: impl Into<Bytes>) -> SpanRecord {
+        SpanRecord { resource: Arc::default(), scope: Arc::default(), bytes: bytes.into() }
+    }
+}
+
 /// A trace, or the fragment of it that one source holds.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Trace {

@@ -260,6 +260,22 @@ pub fn put_bytes_field(out: &mut Vec<u8>, number: u32, bytes: &[u8]) {
     out.extend_from_slice(bytes);
 }
 
+/// Like [`put_bytes_field`], but leaves out the default value, as protobuf does.
+#[inline]
+pub(crate) fn put_unless_empty(out: &mut Vec<u8>, number: u32, bytes: &[u8]) {
+    if !bytes.is_empty() {
+        put_bytes_field(out, number, bytes);
+    }
+}
+
+/// An encoded field of bytes, text or a message.
+#[cfg(test)]
+pub(crate) fn bytes_field(number: u32, bytes: &[u8]) -> Vec<u8> {
+    let mut out = Vec::new();
+    put_bytes_field(&mut out, number, bytes);
+    out
+}
+
 /// Appends the tag and length of a length-delimited field whose content follows.
 #[inline]
 pub fn put_len_header(out: &mut Vec<u8>, number: u32, length: usize) {

@@ -1,7 +1,5 @@
 //! Records become events once each, within the cap of their trace.
 
-use std::sync::Arc;
-
 use super::*;
 use crate::otlp::view::{AnyValueView, EventView, messages};
 use crate::otlp::writer::NO_ATTRIBUTES;
@@ -9,10 +7,8 @@ use crate::otlp::writer::NO_ATTRIBUTES;
 const ID: TraceId = TraceId([1; 16]);
 
 fn trace(spans: impl IntoIterator<Item = Vec<u8>>) -> Trace {
-    let (resource, scope) = (Arc::default, Arc::default);
-    let record =
-        |bytes: Vec<u8>| SpanRecord { resource: resource(), scope: scope(), bytes: bytes.into() };
-    Trace::merge([Trace { id: ID, spans: spans.into_iter().map(record).collect() }]).unwrap()
+    Trace::merge([Trace { id: ID, spans: spans.into_iter().map(SpanRecord::bare).collect() }])
+        .unwrap()
 }
 
 fn span(id: u8, parent: u8) -> SpanWriter {

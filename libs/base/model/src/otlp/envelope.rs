@@ -73,16 +73,12 @@ pub fn envelope_len(message: &[u8], schema_url: &[u8]) -> usize {
 
 /// Appends the resource or scope, unless it is empty.
 pub fn put_message(out: &mut Vec<u8>, message: &[u8]) {
-    if !message.is_empty() {
-        wire::put_bytes_field(out, MESSAGE, message);
-    }
+    wire::put_unless_empty(out, MESSAGE, message);
 }
 
 /// Appends the schema URL, if there is one.
 pub fn put_schema_url(out: &mut Vec<u8>, schema_url: &[u8]) {
-    if !schema_url.is_empty() {
-        wire::put_bytes_field(out, SCHEMA_URL, schema_url);
-    }
+    wire::put_unless_empty(out, SCHEMA_URL, schema_url);
 }
 
 #[cfg(test)]

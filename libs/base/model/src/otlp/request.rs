@@ -30,21 +30,12 @@ use super::view::messages;
 use crate::wire::{ProtobufReader, WireError};
 use crate::{ModelError, TraceId};
 
-/// A resource of the request, of which at least one span was accepted.
+/// A resource or a scope of the request, of which at least one span was accepted.
 #[derive(Debug, Clone)]
-pub struct ScannedResource {
-    /// The encoded `Resource`; empty when none was sent.
+pub struct ScannedEnvelope {
+    /// The encoded `Resource` or `InstrumentationScope`; empty when none was sent.
     pub message: Bytes,
-    /// `ResourceSpans.schema_url`, valid UTF-8.
-    pub schema_url: Bytes,
-}
-
-/// A scope of the request, of which at least one span was accepted.
-#[derive(Debug, Clone)]
-pub struct ScannedScope {
-    /// The encoded `InstrumentationScope`; empty when none was sent.
-    pub message: Bytes,
-    /// `ScopeSpans.schema_url`, valid UTF-8.
+    /// The schema URL, valid UTF-8.
     pub schema_url: Bytes,
 }
 
@@ -75,9 +66,9 @@ impl ScannedSpan {
 pub struct ScannedRequest {
     pub body: Bytes,
     /// Its resources, in the order sent.
-    pub resources: Vec<ScannedResource>,
+    pub resources: Vec<ScannedEnvelope>,
     /// Its scopes, in the order sent. A scope lies under one resource.
-    pub scopes: Vec<ScannedScope>,
+    pub scopes: Vec<ScannedEnvelope>,
     /// The accepted spans, in the order sent, so spans of a scope are adjacent.
     pub spans: Vec<ScannedSpan>,
     /// The rejected spans, counted by reason.
@@ -160,6 +151,18 @@ struct CheckedEnvelope {
     envelope: Envelope,
     defect: Option<SpanDefect>,
     ordinal: Option<u32>,
+}
+
+impl CheckedEnvelope {
+    /// Its index in `accepted`, to which the first call adds it.
+    fn ordinal_in(&mut self, accepted: &mut Vec<ScannedEnvelope>) -> u32 {
+        *self.ordinal.get_or_insert_with(|| {
+            let Envelope { message, schema_url, .. } = self.envelope.clone();
+            accepted.push(ScannedEnvelope { message, schema_url });
+            // There are fewer envelopes than bytes in the body.
+            offset_to_u32(accepted.len() - 1)
+        })
+    }
 }
 
 struct RequestScanner<'l> {
@@ -245,27 +248,12 @@ impl RequestScanner<'_> {
         scope: &mut CheckedEnvelope,
     ) {
         let scan = &mut self.scan;
-        let resource = *resource.ordinal.get_or_insert_with(|| {
-            let Envelope { message, schema_url, .. } = resource.envelope.clone();
-            scan.resources.push(ScannedResource { message, schema_url });
-            ordinal(scan.resources.len())
-        });
-        let scope = *scope.ordinal.get_or_insert_with(|| {
-            let Envelope { message, schema_url, .. } = scope.envelope.clone();
-            scan.scopes.push(ScannedScope { message, schema_url });
-            ordinal(scan.scopes.len())
-        });
+        let resource = resource.ordinal_in(&mut scan.resources);
+        let scope = scope.ordinal_in(&mut scan.scopes);
         let start = (span.as_ptr() as usize) - (scan.body.as_ptr() as usize);
         let (start, end) = (offset_to_u32(start), offset_to_u32(start + span.len()));
         scan.spans.push(ScannedSpan { trace_id, resource, scope, start, end });
     }
-}
-
-/// The index of the last of `length` elements. There are fewer elements than bytes in the body,
-/// whose size fits in 32 bits.
-#[allow(clippy::cast_possible_truncation, reason = "the body was held to 32 bits")]
-fn ordinal(length: usize) -> u32 {
-    (length - 1) as u32
 }
 
 #[allow(clippy::cast_possible_truncation, reason = "the body was held to 32 bits")]

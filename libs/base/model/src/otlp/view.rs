@@ -91,19 +91,7 @@ impl<'a> SpanView<'a> {
         raw: &'a [u8],
         mut visit: impl FnMut(&ProtobufField<'a>) -> Result<(), WireError>,
     ) -> Result<SpanView<'a>, WireError> {
-        let mut span = SpanView {
-            raw,
-            trace_id: &[],
-            span_id: &[],
-            parent_span_id: &[],
-            trace_state: "",
-            name: "",
-            kind: 0,
-            start_unix_nanos: 0,
-            end_unix_nanos: 0,
-            status_code: 0,
-            status_message: "",
-        };
+        let mut span = SpanView { raw, ..SpanView::default() };
         let mut reader = ProtobufReader::new(raw);
         while let Some(field) = reader.next_field()? {
             match field.number {

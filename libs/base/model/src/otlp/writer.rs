@@ -8,7 +8,7 @@ use serde_json::Value;
 use super::{AnyValueView, Rejections};
 use crate::wire::{
     begin_message, end_message, put_bytes_field, put_fixed32_field, put_fixed64_field,
-    put_varint_field,
+    put_unless_empty, put_varint_field,
 };
 
 /// The result of a translation from another format.
@@ -309,12 +309,6 @@ fn put_message(out: &mut Vec<u8>, number: u32, put_fields: impl FnOnce(&mut Vec<
     let start = begin_message(out, number);
     put_fields(out);
     end_message(out, start);
-}
-
-fn put_unless_empty(out: &mut Vec<u8>, number: u32, bytes: &[u8]) {
-    if !bytes.is_empty() {
-        put_bytes_field(out, number, bytes);
-    }
 }
 
 fn put_unless_zero(out: &mut Vec<u8>, number: u32, value: i64) {

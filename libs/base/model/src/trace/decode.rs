@@ -22,86 +22,59 @@ impl Trace {
     /// # Errors
     /// [`ModelError::Damaged`] or [`ModelError::DamagedId`].
     pub fn decode(traces_data: &Bytes) -> Result<Vec<Trace>, ModelError> {
-        let mut decoder = TraceDecoder {
-            body: traces_data,
-            traces: Vec::new(),
-            trace_positions: BTreeMap::new(),
-        };
+        let mut traces: Vec<Trace> = Vec::new();
+        // An ordered map: trace IDs are chosen by senders, who must not be able to choose
+        // collisions.
+        let mut positions = BTreeMap::new();
         for resource_spans in messages(traces_data, 1) {
-            decoder.decode_resource_spans(resource_spans.map_err(ModelError::Damaged)?)?;
-        }
-        Ok(decoder.traces)
-    }
-}
-
-struct TraceDecoder<'b> {
-    body: &'b Bytes,
-    traces: Vec<Trace>,
-    /// Where each trace is in `traces`. An ordered map: trace IDs are chosen by senders, who must
-    /// not be able to choose collisions.
-    trace_positions: BTreeMap<TraceId, usize>,
-}
-
-impl TraceDecoder<'_> {
-    fn decode_resource_spans(&mut self, raw: &[u8]) -> Result<(), ModelError> {
-        let (bytes, schema_url) = self.decode_envelope(raw).map_err(ModelError::Damaged)?;
-        let resource = Arc::new(ResourceRecord { bytes, schema_url });
-        for scope_spans in messages(raw, CHILDREN) {
-            let raw = scope_spans.map_err(ModelError::Damaged)?;
-            let (bytes, schema_url) = self.decode_envelope(raw).map_err(ModelError::Damaged)?;
-            let scope = Arc::new(ScopeRecord { bytes, schema_url });
-            for span in messages(raw, CHILDREN) {
-                self.decode_span(span.map_err(ModelError::Damaged)?, &resource, &scope)?;
+            let raw = resource_spans.map_err(ModelError::Damaged)?;
+            let (bytes, schema_url) = decode_envelope(traces_data, raw)?;
+            let resource = Arc::new(ResourceRecord { bytes, schema_url });
+            for scope_spans in messages(raw, CHILDREN) {
+                let raw = scope_spans.map_err(ModelError::Damaged)?;
+                let (bytes, schema_url) = decode_envelope(traces_data, raw)?;
+                let scope = Arc::new(ScopeRecord { bytes, schema_url });
+                for span in messages(raw, CHILDREN) {
+                    let raw = span.map_err(ModelError::Damaged)?;
+                    let id = checked_trace_id(raw)?;
+                    let at = *positions.entry(id).or_insert_with(|| {
+                        traces.push(Trace { id, spans: Vec::new() });
+                        traces.len() - 1
+                    });
+                    traces[at].spans.push(SpanRecord {
+                        resource: Arc::clone(&resource),
+                        scope: Arc::clone(&scope),
+                        bytes: shared_slice(traces_data, raw),
+                    });
+                }
             }
         }
-        Ok(())
+        Ok(traces)
     }
+}
 
-    fn decode_envelope(&self, raw: &[u8]) -> Result<(Bytes, Arc<str>), WireError> {
-        let envelope = Envelope::read(self.body, raw)?;
-        let schema_url =
-            std::str::from_utf8(&envelope.schema_url).map_err(|_| WireError::NotUtf8(3))?;
-        Ok((envelope.message, Arc::from(schema_url)))
-    }
+fn decode_envelope(body: &Bytes, raw: &[u8]) -> Result<(Bytes, Arc<str>), ModelError> {
+    let envelope = Envelope::read(body, raw).map_err(ModelError::Damaged)?;
+    let schema_url = std::str::from_utf8(&envelope.schema_url)
+        .map_err(|_| ModelError::Damaged(WireError::NotUtf8(3)))?;
+    Ok((envelope.message, Arc::from(schema_url)))
+}
 
-    fn decode_span(
-        &mut self,
-        raw: &[u8],
-        resource: &Arc<ResourceRecord>,
-        scope: &Arc<ScopeRecord>,
-    ) -> Result<(), ModelError> {
-        let view = SpanView::parse(raw).map_err(ModelError::Damaged)?;
-        let (Some(id), Some(_)) = (view.trace(), view.span()) else {
-            return Err(ModelError::DamagedId);
-        };
-        let at = *self.trace_positions.entry(id).or_insert_with(|| {
-            self.traces.push(Trace { id, spans: Vec::new() });
-            self.traces.len() - 1
-        });
-        if let Some(trace) = self.traces.get_mut(at) {
-            trace.spans.push(SpanRecord {
-                resource: Arc::clone(resource),
-                scope: Arc::clone(scope),
-                bytes: shared_slice(self.body, raw),
-            });
-        }
-        Ok(())
-    }
+/// The trace ID of a span that parses and has both of its IDs.
+fn checked_trace_id(span: &[u8]) -> Result<TraceId, ModelError> {
+    let view = SpanView::parse(span).map_err(ModelError::Damaged)?;
+    view.span().and(view.trace()).ok_or(ModelError::DamagedId)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::ErrorKind;
-    use crate::wire::put_bytes_field;
+    use crate::wire::bytes_field;
 
     #[test]
     fn spans_without_ids_are_damage() {
-        let mut out = Vec::new();
-        for (field, content) in [(2u32, 0usize), (2, 0), (1, 0)] {
-            let inner = std::mem::take(&mut out);
-            put_bytes_field(&mut out, field, &inner[content..]);
-        }
+        let out = bytes_field(1, &bytes_field(2, &bytes_field(2, b"")));
         let error = Trace::decode(&Bytes::from(out)).unwrap_err();
         assert_eq!(error, ModelError::DamagedId);
         assert_eq!(error.kind(), ErrorKind::Corrupt);
@@ -111,18 +84,10 @@ mod tests {
 
     #[test]
     fn nothing_is_copied() {
-        let mut span = Vec::new();
-        put_bytes_field(&mut span, 1, &[1; 16]);
-        put_bytes_field(&mut span, 2, &[1; 8]);
-        let mut scope_spans = Vec::new();
-        put_bytes_field(&mut scope_spans, 1, b"\x0a\x01n");
-        put_bytes_field(&mut scope_spans, 2, &span);
-        let mut resource_spans = Vec::new();
-        put_bytes_field(&mut resource_spans, 1, b"\x10\x07");
-        put_bytes_field(&mut resource_spans, 2, &scope_spans);
-        let mut body = Vec::new();
-        put_bytes_field(&mut body, 1, &resource_spans);
-        let body = Bytes::from(body);
+        let span = [bytes_field(1, &[1; 16]), bytes_field(2, &[1; 8])].concat();
+        let scope_spans = [bytes_field(1, b"\x0a\x01n"), bytes_field(2, &span)].concat();
+        let resource_spans = [bytes_field(1, b"\x10\x07"), bytes_field(2, &scope_spans)].concat();
+        let body = Bytes::from(bytes_field(1, &resource_spans));
         let trace = Trace::decode(&body).unwrap().remove(0);
         let record = &trace.spans[0];
         assert_eq!(record.bytes, span);

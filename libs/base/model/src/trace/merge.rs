@@ -215,15 +215,7 @@ mod tests {
         put_bytes_field(&mut bytes, 5, name.as_bytes());
         put_varint_field(&mut bytes, 6, kind);
         put_fixed64_field(&mut bytes, 7, start);
-        record(&bytes)
-    }
-
-    fn record(bytes: &[u8]) -> SpanRecord {
-        SpanRecord {
-            resource: Arc::default(),
-            scope: Arc::default(),
-            bytes: Bytes::copy_from_slice(bytes),
-        }
+        SpanRecord::bare(bytes)
     }
 
     fn merge(spans: Vec<SpanRecord>) -> Vec<SpanRecord> {
@@ -232,48 +224,43 @@ mod tests {
             .spans
     }
 
+    #[track_caller]
+    fn assert_wins(winner: &SpanRecord, loser: &SpanRecord) {
+        for pair in [[winner, loser], [loser, winner]] {
+            assert_eq!(merge(pair.map(SpanRecord::clone).into()), std::slice::from_ref(winner));
+        }
+    }
+
+    fn with_resource(bytes: &'static [u8]) -> SpanRecord {
+        let resource = ResourceRecord { bytes: Bytes::from_static(bytes), ..Default::default() };
+        SpanRecord { resource: Arc::new(resource), ..span(1, 1, 5, "a") }
+    }
+
     #[test]
     fn the_version_that_ends_later_wins() {
         let ends = |end, name| {
             let mut bytes = span(1, 1, 5, name).bytes.to_vec();
             put_fixed64_field(&mut bytes, 8, end);
-            record(&bytes)
+            SpanRecord::bare(bytes)
         };
-        let (open, done) = (span(1, 1, 5, "with a long name while it lasts"), ends(9, "a"));
-        assert_eq!(merge(vec![open.clone(), done.clone()]), std::slice::from_ref(&done));
-        assert_eq!(merge(vec![done.clone(), open]), std::slice::from_ref(&done));
-        let later = ends(10, "");
-        assert_eq!(merge(vec![later.clone(), done]), [later]);
+        assert_wins(&ends(9, "a"), &span(1, 1, 5, "with a long name while it lasts"));
+        assert_wins(&ends(10, ""), &ends(9, "a"));
     }
 
     #[test]
     fn at_a_tie_the_one_with_more_content_wins_then_the_greater() {
-        let (short, long) = (span(1, 1, 5, "a"), span(1, 1, 9, "ab"));
-        assert_eq!(merge(vec![short.clone(), long.clone()]), std::slice::from_ref(&long));
-        assert_eq!(merge(vec![long.clone(), short]), [long]);
-        let (a, b) = (span(1, 1, 5, "a"), span(1, 1, 5, "b"));
-        assert_eq!(merge(vec![b.clone(), a]), [b]);
+        assert_wins(&span(1, 1, 9, "ab"), &span(1, 1, 5, "a"));
+        assert_wins(&span(1, 1, 5, "b"), &span(1, 1, 5, "a"));
     }
 
     #[test]
     fn equal_spans_of_two_resources_keep_the_greater_resource() {
-        let small = span(1, 1, 5, "a");
-        let resource =
-            ResourceRecord { bytes: Bytes::from_static(b"\x10\x01"), ..Default::default() };
-        let great = SpanRecord { resource: Arc::new(resource), ..small.clone() };
-        assert_eq!(merge(vec![great.clone(), small.clone()]), std::slice::from_ref(&great));
-        assert_eq!(merge(vec![small, great.clone()]), [great]);
+        assert_wins(&with_resource(b"\x10\x01"), &span(1, 1, 5, "a"));
     }
 
     #[test]
     fn what_a_collector_added_to_the_resource_is_content() {
-        let resource = |bytes: &'static [u8]| {
-            Arc::new(ResourceRecord { bytes: Bytes::from_static(bytes), ..Default::default() })
-        };
-        let plain = SpanRecord { resource: resource(b"\x10\x7f"), ..span(1, 1, 5, "a") };
-        let enriched = SpanRecord { resource: resource(b"\x10\x01\x10\x01"), ..span(1, 1, 5, "a") };
-        assert_eq!(merge(vec![plain.clone(), enriched.clone()]), std::slice::from_ref(&enriched));
-        assert_eq!(merge(vec![enriched.clone(), plain]), [enriched]);
+        assert_wins(&with_resource(b"\x10\x01\x10\x01"), &with_resource(b"\x10\x7f"));
     }
 
     #[test]
@@ -281,8 +268,7 @@ mod tests {
         let small = span(1, 1, 5, "a");
         let scope = ScopeRecord { bytes: Bytes::from_static(b"\x0a\x01n"), ..Default::default() };
         let great = SpanRecord { scope: Arc::new(scope), ..small.clone() };
-        assert_eq!(merge(vec![great.clone(), small.clone()]), std::slice::from_ref(&great));
-        assert_eq!(merge(vec![small, great.clone()]), [great]);
+        assert_wins(&great, &small);
     }
 
     #[test]
@@ -302,7 +288,8 @@ mod tests {
 
     #[test]
     fn damaged_spans_are_kept_once_each() {
-        let (a, b, fine) = (record(b"\xff"), record(b"\x0a"), span(1, 1, 0, "x"));
+        let [a, b] = [0xff, 0x0a].map(|byte| SpanRecord::bare(vec![byte]));
+        let fine = span(1, 1, 0, "x");
         let one = merge(vec![a.clone(), b.clone(), a.clone(), fine.clone()]);
         assert_eq!(one.len(), 3);
         assert_eq!(one[0], fine);

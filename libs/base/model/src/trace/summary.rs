@@ -112,10 +112,8 @@ impl Trace {
                 root = Some(RootCandidate { rank, name: span.name, service });
             }
         }
-        let (root_name, root_service) = match root {
-            Some(root) => (Some(Arc::from(root.name)), Some(root.service)),
-            None => (None, None),
-        };
+        let (root_name, root_service) =
+            root.map(|root| (Arc::from(root.name), root.service)).unzip();
         TraceSummary {
             id: self.id,
             start: UnixNanos(period.start),
@@ -159,7 +157,6 @@ impl ServiceNameCache {
 
 #[cfg(test)]
 mod tests {
-    use bytes::Bytes;
 
     use super::*;
     use crate::otlp::writer::{SpanWriter, encode_resource};
@@ -184,11 +181,11 @@ mod tests {
             .times(part.times.0, part.times.1)
             .status(if part.error { status::ERROR } else { status::UNSET }, "")
             .finish();
-        SpanRecord {
-            resource: Arc::clone(resource),
-            scope: Arc::default(),
-            bytes: Bytes::from(bytes),
-        }
+        SpanRecord { resource: Arc::clone(resource), ..SpanRecord::bare(bytes) }
+    }
+
+    fn root(id: u8, start: u64) -> SpanRecord {
+        span(SpanSpec { id, parent: 0, times: (start, 9), error: false }, &resource("a"))
     }
 
     fn trace(spans: Vec<SpanRecord>) -> Trace {
@@ -217,9 +214,6 @@ mod tests {
 
     #[test]
     fn the_root_is_the_earliest_then_the_smallest_id() {
-        let a = resource("a");
-        let root =
-            |id, start| span(SpanSpec { id, parent: 0, times: (start, 9), error: false }, &a);
         let name = |spans| trace(spans).summary().root_name;
         assert_eq!(name(vec![root(1, 5), root(2, 4)]).as_deref(), Some("op2"));
         assert_eq!(name(vec![root(2, 5), root(1, 5)]).as_deref(), Some("op1"));
@@ -245,9 +239,6 @@ mod tests {
 
     #[test]
     fn a_link_to_the_parent_is_no_root_if_there_is_another() {
-        let a = resource("a");
-        let root =
-            |id, start| span(SpanSpec { id, parent: 0, times: (start, 9), error: false }, &a);
         let linked = |id, start, kind: &str| {
             let bytes = SpanWriter::new([1; 16], [id; 8])
                 .name(format!("op{id}"))

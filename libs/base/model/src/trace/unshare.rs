@@ -107,27 +107,17 @@ mod tests {
 
     use super::*;
     use crate::TraceId;
+    use crate::otlp::writer::SpanWriter;
     use crate::trace::ResourceRecord;
-    use crate::wire::put_varint_field;
 
     fn resource(tag: &'static [u8]) -> Arc<ResourceRecord> {
         Arc::new(ResourceRecord { bytes: Bytes::from_static(tag), ..Default::default() })
     }
 
     fn span(id: u8, parent: u8, kind: i32, resource: &Arc<ResourceRecord>) -> SpanRecord {
-        let mut bytes = Vec::new();
-        put_bytes_field(&mut bytes, 1, &[1; 16]);
-        put_bytes_field(&mut bytes, 2, &[id; 8]);
-        if parent != 0 {
-            put_bytes_field(&mut bytes, 4, &[parent; 8]);
-        }
-        put_bytes_field(&mut bytes, 5, b"name");
-        put_varint_field(&mut bytes, 6, u64::from(kind.unsigned_abs()));
-        SpanRecord {
-            resource: Arc::clone(resource),
-            scope: Arc::default(),
-            bytes: Bytes::from(bytes),
-        }
+        let mut span = SpanWriter::new([1; 16], [id; 8]);
+        let bytes = span.parent([parent; 8]).name("name").kind(kind).finish();
+        SpanRecord { resource: Arc::clone(resource), ..SpanRecord::bare(bytes) }
     }
 
     fn ids(trace: &Trace) -> Vec<(SpanId, Option<SpanId>)> {

@@ -1,51 +1,49 @@
 //! Examples of what the scan accepts and rejects.
 
 use super::*;
-use crate::wire::{put_bytes_field, put_fixed64_field, put_len_header, put_varint_field};
+use crate::wire::{
+    bytes_field, put_bytes_field, put_fixed64_field, put_len_header, put_varint_field,
+};
 
 const TRACE: [u8; 16] = [7; 16];
 
-fn span(trace_id: &[u8], span_id: &[u8], rest: impl FnOnce(&mut Vec<u8>)) -> Vec<u8> {
-    let mut out = Vec::new();
-    put_bytes_field(&mut out, 1, trace_id);
-    put_bytes_field(&mut out, 2, span_id);
+fn span_with_ids(trace_id: &[u8], span_id: &[u8]) -> Vec<u8> {
+    [bytes_field(1, trace_id), bytes_field(2, span_id)].concat()
+}
+
+fn valid_span(n: u8) -> Vec<u8> {
+    span_with_ids(&TRACE, &[n; 8])
+}
+
+/// A valid span with more fields.
+fn span(rest: impl FnOnce(&mut Vec<u8>)) -> Vec<u8> {
+    let mut out = valid_span(1);
     rest(&mut out);
     out
 }
 
-fn valid_span(n: u8) -> Vec<u8> {
-    span(&TRACE, &[n; 8], |_| {})
-}
-
 fn wrap_in_request(resource: Option<&[u8]>, scope: Option<&[u8]>, spans: &[Vec<u8>]) -> Bytes {
-    let mut scope_spans = Vec::new();
-    for span in spans {
-        put_bytes_field(&mut scope_spans, 2, span);
-    }
+    let mut scope_spans: Vec<u8> = spans.iter().flat_map(|span| bytes_field(2, span)).collect();
     if let Some(scope) = scope {
         put_bytes_field(&mut scope_spans, 1, scope);
     }
-    let mut resource_spans = Vec::new();
-    put_bytes_field(&mut resource_spans, 2, &scope_spans);
+    let mut resource_spans = bytes_field(2, &scope_spans);
     if let Some(resource) = resource {
         put_bytes_field(&mut resource_spans, 1, resource);
     }
-    let mut out = Vec::new();
-    put_bytes_field(&mut out, 1, &resource_spans);
-    Bytes::from(out)
+    bytes_field(1, &resource_spans).into()
+}
+
+fn scan_valid(body: impl Into<Bytes>) -> ScannedRequest {
+    scan(&body.into(), &ScanLimits::default()).unwrap()
 }
 
 fn reasons(body: &Bytes) -> Vec<(RejectReason, u64)> {
-    let scan = scan(body, &ScanLimits::default()).unwrap();
-    scan.rejected.iter().map(|(reason, spans, _)| (reason, spans)).collect()
+    scan_valid(body.clone()).rejected.iter().map(|(reason, spans, _)| (reason, spans)).collect()
 }
 
 fn rejection_reason(bad: Vec<u8>) -> RejectReason {
-    let scan = scan(
-        &wrap_in_request(None, None, &[valid_span(1), bad, valid_span(2)]),
-        &ScanLimits::default(),
-    )
-    .unwrap();
+    let scan = scan_valid(wrap_in_request(None, None, &[valid_span(1), bad, valid_span(2)]));
     assert_eq!(scan.spans.len(), 2, "its neighbours stay");
     let all: Vec<_> = scan.rejected.iter().collect();
     assert_eq!(all.len(), 1);
@@ -72,54 +70,42 @@ fn nested_attribute(depth: usize) -> Vec<u8> {
 
 #[test]
 fn ids_are_checked() {
-    assert_eq!(rejection_reason(span(&[7; 15], &[1; 8], |_| {})), RejectReason::InvalidTraceId);
-    assert_eq!(rejection_reason(span(&[0; 16], &[1; 8], |_| {})), RejectReason::InvalidTraceId);
-    assert_eq!(rejection_reason(span(&[], &[1; 8], |_| {})), RejectReason::InvalidTraceId);
-    assert_eq!(rejection_reason(span(&TRACE, &[1; 7], |_| {})), RejectReason::InvalidSpanId);
-    assert_eq!(rejection_reason(span(&TRACE, &[0; 8], |_| {})), RejectReason::InvalidSpanId);
-    let parent = span(&TRACE, &[1; 8], |out| put_bytes_field(out, 4, &[1; 3]));
+    assert_eq!(rejection_reason(span_with_ids(&[7; 15], &[1; 8])), RejectReason::InvalidTraceId);
+    assert_eq!(rejection_reason(span_with_ids(&[0; 16], &[1; 8])), RejectReason::InvalidTraceId);
+    assert_eq!(rejection_reason(span_with_ids(&[], &[1; 8])), RejectReason::InvalidTraceId);
+    assert_eq!(rejection_reason(span_with_ids(&TRACE, &[1; 7])), RejectReason::InvalidSpanId);
+    assert_eq!(rejection_reason(span_with_ids(&TRACE, &[0; 8])), RejectReason::InvalidSpanId);
+    let parent = span(|out| put_bytes_field(out, 4, &[1; 3]));
     assert_eq!(rejection_reason(parent), RejectReason::InvalidSpanId);
-    let mut link = Vec::new();
-    put_bytes_field(&mut link, 1, &[1; 4]);
-    let linked = span(&TRACE, &[1; 8], |out| put_bytes_field(out, 13, &link));
+    let linked = span(|out| put_bytes_field(out, 13, &bytes_field(1, &[1; 4])));
     assert_eq!(rejection_reason(linked), RejectReason::InvalidLink);
 }
 
 #[test]
 fn strings_are_checked_all_the_way_down() {
-    let mut value = Vec::new();
-    put_bytes_field(&mut value, 1, b"\xff");
-    let mut pair = Vec::new();
-    put_bytes_field(&mut pair, 2, &value);
-    let mut event = Vec::new();
-    put_bytes_field(&mut event, 3, &pair);
+    let event = bytes_field(3, &bytes_field(2, &bytes_field(1, b"\xff")));
     assert_eq!(
-        rejection_reason(span(&TRACE, &[1; 8], |out| put_bytes_field(out, 11, &event))),
+        rejection_reason(span(|out| put_bytes_field(out, 11, &event))),
         RejectReason::NotUtf8
     );
     // Bytes values need not be text.
-    let mut bytes = Vec::new();
-    put_bytes_field(&mut bytes, 7, b"\xff");
-    let mut pair = Vec::new();
-    put_bytes_field(&mut pair, 2, &bytes);
-    let body =
-        wrap_in_request(None, None, &[span(&TRACE, &[1; 8], |out| put_bytes_field(out, 9, &pair))]);
+    let pair = bytes_field(2, &bytes_field(7, b"\xff"));
+    let body = wrap_in_request(None, None, &[span(|out| put_bytes_field(out, 9, &pair))]);
     assert_eq!(reasons(&body), []);
 }
 
 #[test]
 fn wrong_types_and_broken_framing_reject_one_span() {
-    let wrong = span(&TRACE, &[1; 8], |out| put_varint_field(out, 7, 1));
+    let wrong = span(|out| put_varint_field(out, 7, 1));
     assert_eq!(rejection_reason(wrong), RejectReason::Malformed);
-    let wrong = span(&TRACE, &[1; 8], |out| put_fixed64_field(out, 9, 1));
+    let wrong = span(|out| put_fixed64_field(out, 9, 1));
     assert_eq!(rejection_reason(wrong), RejectReason::Malformed);
     assert_eq!(rejection_reason(vec![0x0a]), RejectReason::Malformed);
 }
 
 #[test]
 fn nesting_depth_is_limited() {
-    let with =
-        |depth| span(&TRACE, &[1; 8], |out| put_bytes_field(out, 9, &nested_attribute(depth)));
+    let with = |depth| span(|out| put_bytes_field(out, 9, &nested_attribute(depth)));
     assert_eq!(reasons(&wrap_in_request(None, None, &[with(32)])), []);
     assert_eq!(reasons(&wrap_in_request(None, None, &[with(33)])), [(RejectReason::TooDeep, 1)]);
     assert_eq!(rejection_reason(with(200_000)), RejectReason::TooDeep);
@@ -137,10 +123,8 @@ fn parts_and_bytes_are_bounded() {
         span_bytes_max: 100,
         ..ScanLimits::default()
     };
-    let with = |field, count| {
-        span(&TRACE, &[1; 8], |out| (0..count).for_each(|_| put_bytes_field(out, field, b"")))
-    };
-    let large = span(&TRACE, &[1; 8], |out| put_bytes_field(out, 5, &[b'a'; 80]));
+    let with = |field, count| span(|out| (0..count).for_each(|_| put_bytes_field(out, field, b"")));
+    let large = span(|out| put_bytes_field(out, 5, &[b'a'; 80]));
     let spans = [with(9, 2), with(9, 3), with(11, 1), with(11, 2), with(13, 0), with(13, 1), large];
     let scanned = scan(&wrap_in_request(None, None, &spans), &limits).unwrap();
     assert_eq!(scanned.spans.len(), 3);
@@ -154,10 +138,7 @@ fn parts_and_bytes_are_bounded() {
 
 #[test]
 fn a_bad_resource_or_scope_rejects_its_spans() {
-    let mut attribute = Vec::new();
-    put_bytes_field(&mut attribute, 1, b"\xff");
-    let mut bad = Vec::new();
-    put_bytes_field(&mut bad, 1, &attribute);
+    let bad = bytes_field(1, &bytes_field(1, b"\xff"));
     let spans = [valid_span(1), valid_span(2)];
     assert_eq!(reasons(&wrap_in_request(Some(&bad), None, &spans)), [(RejectReason::NotUtf8, 2)]);
     assert_eq!(
@@ -183,58 +164,43 @@ fn broken_framing_around_spans_is_an_error() {
 #[test]
 fn unknown_fields_are_ignored() {
     let mut body = wrap_in_request(None, None, &[valid_span(1)]).to_vec();
-    let mut unknown = Vec::new();
-    put_bytes_field(&mut unknown, 1001, b"\xff\xff");
-    put_bytes_field(&mut body, 1, &unknown);
+    put_bytes_field(&mut body, 1, &bytes_field(1001, b"\xff\xff"));
     put_varint_field(&mut body, 77, 1);
-    let scan = scan(&Bytes::from(body), &ScanLimits::default()).unwrap();
+    let scan = scan_valid(body);
     assert_eq!((scan.spans.len(), scan.rejected.total()), (1, 0));
     assert_eq!(scan.resources.len(), 1, "a resource without spans is not filed");
 }
 
 #[test]
 fn spans_of_instrumentation_libraries_are_found_where_there_are_no_scopes() {
-    let mut library_spans = Vec::new();
-    put_bytes_field(&mut library_spans, 1, b"\x0a\x03lib");
-    put_bytes_field(&mut library_spans, 2, &valid_span(1));
-    let mut resource_spans = Vec::new();
-    put_bytes_field(&mut resource_spans, 1000, &library_spans);
-    let body = |resource_spans: &[u8]| {
-        let mut body = Vec::new();
-        put_bytes_field(&mut body, 1, resource_spans);
-        Bytes::from(body)
-    };
-    let old = scan(&body(&resource_spans), &ScanLimits::default()).unwrap();
+    let library_spans = [bytes_field(1, b"\x0a\x03lib"), bytes_field(2, &valid_span(1))].concat();
+    let mut resource_spans = bytes_field(1000, &library_spans);
+    let old = scan_valid(bytes_field(1, &resource_spans));
     assert_eq!((old.spans.len(), &old.scopes[0].message[..]), (1, &b"\x0a\x03lib"[..]));
     assert_eq!(old.span_bytes(&old.spans[0]), valid_span(1));
     // Both fields with the same spans.
     put_bytes_field(&mut resource_spans, 2, &library_spans);
-    let both = scan(&body(&resource_spans), &ScanLimits::default()).unwrap();
+    let both = scan_valid(bytes_field(1, &resource_spans));
     assert_eq!((both.spans.len(), both.rejected.total()), (1, 0));
 }
 
 #[test]
 fn invalid_utf8_is_repaired_in_every_string() {
-    let field = |number, content: &[u8]| {
-        let mut out = Vec::new();
-        put_bytes_field(&mut out, number, content);
-        out
-    };
     // Keys and values of attributes, the name of an event, the trace state of a link, a status
     // message, a span's name.
     let text = |bytes: &[u8]| {
-        let pair = [field(1, bytes), field(2, &field(1, bytes))].concat();
-        let list = field(2, &field(6, &field(1, &pair)));
-        let span = span(&TRACE, &[1; 8], |out| {
+        let pair = [bytes_field(1, bytes), bytes_field(2, &bytes_field(1, bytes))].concat();
+        let list = bytes_field(2, &bytes_field(6, &bytes_field(1, &pair)));
+        let span = span(|out| {
             put_bytes_field(out, 5, bytes);
             put_bytes_field(out, 9, &pair);
             put_bytes_field(out, 9, &list);
-            put_bytes_field(out, 11, &[field(2, bytes), field(3, &pair)].concat());
-            put_bytes_field(out, 13, &[field(3, bytes), field(4, &pair)].concat());
-            put_bytes_field(out, 15, &field(2, bytes));
+            put_bytes_field(out, 11, &[bytes_field(2, bytes), bytes_field(3, &pair)].concat());
+            put_bytes_field(out, 13, &[bytes_field(3, bytes), bytes_field(4, &pair)].concat());
+            put_bytes_field(out, 15, &bytes_field(2, bytes));
         });
-        let scope = [field(1, bytes), field(3, &pair)].concat();
-        wrap_in_request(Some(&field(1, &pair)), Some(&scope), &[span])
+        let scope = [bytes_field(1, bytes), bytes_field(3, &pair)].concat();
+        wrap_in_request(Some(&bytes_field(1, &pair)), Some(&scope), &[span])
     };
     let bad = text(b"caf\xc3");
     assert_eq!(reasons(&bad), [(RejectReason::NotUtf8, 1)]);
@@ -246,17 +212,17 @@ fn invalid_utf8_is_repaired_in_every_string() {
 
 #[test]
 fn regrouping_splits_by_trace_and_keeps_descriptions() {
-    let other = span(&[9; 16], &[3; 8], |_| {});
+    let other = span_with_ids(&[9; 16], &[3; 8]);
     let body = wrap_in_request(
         Some(b"\x10\x07"),
         Some(b"\x0a\x01n"),
         &[valid_span(1), other, valid_span(2)],
     );
-    let scanned = scan(&body, &ScanLimits::default()).unwrap();
+    let scanned = scan_valid(body);
     let parts = regroup(&scanned, |id| usize::from(id == TraceId([9; 16])) * 2, 3);
     assert_eq!(parts.len(), 3);
     assert!(parts[1].is_empty());
-    let first = scan(&Bytes::from(parts[0].clone()), &ScanLimits::default()).unwrap();
+    let first = scan_valid(parts[0].clone());
     assert_eq!(first.spans.len(), 2);
     assert_eq!(&first.resources[0].message[..], b"\x10\x07");
     assert_eq!(&first.scopes[0].message[..], b"\x0a\x01n");

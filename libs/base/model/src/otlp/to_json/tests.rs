@@ -1,13 +1,12 @@
 //! Examples of the JSON that Tempo's clients read.
 
-use std::sync::Arc;
-
 use bytes::Bytes;
 
 use super::*;
 use crate::otlp::request::ScanLimits;
 use crate::otlp::{json_to_protobuf, scan};
-use crate::wire::{put_bytes_field, put_fixed64_field, put_varint_field};
+use crate::trace::SpanRecord;
+use crate::wire::{bytes_field, put_bytes_field, put_fixed64_field, put_varint_field};
 use crate::{ErrorKind, TraceId};
 
 const REQUEST: &str = r#"{"resourceSpans":[{
@@ -65,18 +64,10 @@ fn hexadecimal_ids_read_back_to_the_same_bytes() {
     assert_eq!(json_to_protobuf(out.as_bytes(), &ScanLimits::default()).unwrap(), trace.encode());
 }
 
-fn one_span(bytes: Vec<u8>) -> Trace {
-    let span = crate::trace::SpanRecord {
-        resource: Arc::default(),
-        scope: Arc::default(),
-        bytes: Bytes::from(bytes),
-    };
-    Trace { id: TraceId([1; 16]), spans: vec![span] }
-}
-
 fn print(bytes: Vec<u8>) -> Result<String, ModelError> {
+    let trace = Trace { id: TraceId([1; 16]), spans: vec![SpanRecord::bare(bytes)] };
     let mut out = String::new();
-    write_resource_spans_json_as(&one_span(bytes), IdStyle::Base64, &mut out)?;
+    write_resource_spans_json_as(&trace, IdStyle::Base64, &mut out)?;
     Ok(out)
 }
 
@@ -109,15 +100,9 @@ fn damage_is_an_error() {
     assert_eq!(error.kind(), ErrorKind::Corrupt);
     let mut value = Vec::new();
     for _ in 0..VALUE_DEPTH_MAX {
-        let mut array = Vec::new();
-        put_bytes_field(&mut array, 1, &value);
-        value.clear();
-        put_bytes_field(&mut value, 5, &array);
+        value = bytes_field(5, &bytes_field(1, &value));
     }
-    let mut pair = Vec::new();
-    put_bytes_field(&mut pair, 2, &value);
-    let mut span = Vec::new();
-    put_bytes_field(&mut span, 9, &pair);
+    let span = bytes_field(9, &bytes_field(2, &value));
     assert_eq!(print(span), Err(ModelError::Damaged(WireError::TooDeep)));
     assert!(any_value_to_json(AnyValueView::parse(&value).unwrap()).to_string().len() > 100);
 }

@@ -8,7 +8,8 @@ use crate::otlp::view::{AnyValueView, EventView, ScopeView, SpanView, kind, mess
 use crate::trace::{ScopeRecord, SpanRecord};
 use crate::translated::zipkin::{self, EndpointKeys};
 use crate::wire::{
-    begin_message, end_message, put_bytes_field, put_fixed64_field, put_varint_field,
+    begin_message, end_message, put_bytes_field, put_fixed64_field, put_unless_empty,
+    put_varint_field,
 };
 
 const ATTRIBUTES: u32 = 9;
@@ -262,10 +263,4 @@ fn put_attribute(out: &mut Vec<u8>, key: &[u8], value: EncodedValue<'_>) {
     put_unless_empty(out, 1, key);
     put_bytes_field(out, 2, value);
     end_message(out, start);
-}
-
-fn put_unless_empty(out: &mut Vec<u8>, number: u32, bytes: &[u8]) {
-    if !bytes.is_empty() {
-        put_bytes_field(out, number, bytes);
-    }
 }
