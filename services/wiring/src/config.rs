@@ -97,7 +97,7 @@ pub struct Config {
 }
 
 /// The identity of this node.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct NodeConfig {
     /// Name of the node. It must be unique in the cluster and survive restarts. Empty: the node's
@@ -211,11 +211,7 @@ impl Default for Config {
             read_memory_max: AutoBytes::Auto,
             trace_horizon: HumanDuration::seconds(3_600),
             trace_logs_max: clew_model::logs::TraceLogCap::default().0,
-            node: NodeConfig {
-                name: String::new(),
-                zone: String::new(),
-                advertise_addr: String::new(),
-            },
+            node: NodeConfig::default(),
             rpc: RpcConfig::default(),
             server: ServerConfig::default(),
             access: AccessConfig::default(),
@@ -348,10 +344,9 @@ impl Config {
     /// Checks the settings, alone and together.
     pub fn check(&self) -> Result<(), ConfigError> {
         if self.roles.is_empty() {
-            return Err(config_error(
-                "roles",
-                "no roles: use some of distributor, ingester, metastore, compactor and querier",
-            ));
+            let message =
+                "no roles: use some of distributor, ingester, metastore, compactor and querier";
+            return Err(config_error("roles", message));
         }
         if self.read_memory_max.bytes_or(u64::MAX) < clew_runtime::memory_budget::BUDGET_MIN {
             let message =
@@ -386,18 +381,14 @@ impl Config {
             return Err(config_error("metastore.members", message));
         }
         if let Some(member) = members.iter().find(|member| !is_address(member)) {
-            return Err(config_error(
-                "metastore.members",
-                &format!("invalid address {member:?}: use host:port"),
-            ));
+            let message = format!("invalid address {member:?}: use host:port");
+            return Err(config_error("metastore.members", &message));
         }
         let has_names = members.iter().any(|member| member.starts_with(DNS));
         let own = self.advertised_addr().to_owned();
         if !self.node.advertise_addr.is_empty() && !is_address(&own) {
-            return Err(config_error(
-                "node.advertise_addr",
-                &format!("invalid address {own:?}: use host:port"),
-            ));
+            let message = format!("invalid address {own:?}: use host:port");
+            return Err(config_error("node.advertise_addr", &message));
         }
         let is_member = members.contains(&own) || members.is_empty() || has_names;
         if self.runs(Role::Metastore) && !is_member {

@@ -215,125 +215,50 @@ fn tracer_provider(
 /// Registers the metrics of the process itself: memory, CPU, file handles, start time.
 ///
 /// Names follow the Prometheus client conventions (`process_*`).
+#[allow(clippy::cast_precision_loss, reason = "metrics are doubles")]
 pub fn register_process_metrics(metrics: &MetricsRegistry, clock: &Clock) {
-    let start = metrics.float_gauge("process_start_time_seconds", "Start time, Unix seconds.");
-    #[allow(clippy::cast_precision_loss, reason = "seconds fit a double")]
-    start.set(clock.now_unix().as_seconds() as f64);
-    let collector = process::ProcessCollector::new();
-    if let Err(error) = metrics.registry().register(Box::new(collector)) {
-        tracing::error!(%error, "cannot register process metrics");
-    }
-}
-
-mod process {
-    //! Reads `/proc/self` when metrics are scraped.
-
-    use prometheus::core::{Collector, Desc};
-    use prometheus::proto::MetricFamily;
-    use prometheus::{Counter, Gauge};
-
     /// Linux counts CPU time in hundredths of a second for user space (`USER_HZ`).
     const TICKS_PER_SECOND: f64 = 100.0;
+    const PAGE_BYTES: f64 = 4096.0;
 
-    pub(crate) struct ProcessCollector {
-        cpu: Counter,
-        resident: Gauge,
-        virtual_memory: Gauge,
-        open_fds: Gauge,
-        max_fds: Gauge,
-        threads: Gauge,
-        allocated: Gauge,
-    }
-
-    impl ProcessCollector {
-        #[allow(clippy::expect_used, reason = "metric names are constants of the code")]
-        pub(crate) fn new() -> ProcessCollector {
-            let gauge = |name, help| Gauge::new(name, help).expect("a metric's name is valid");
-            ProcessCollector {
-                cpu: Counter::new("process_cpu_seconds_total", "User and system CPU time.")
-                    .expect("a metric's name is valid"),
-                resident: gauge("process_resident_memory_bytes", "Resident memory."),
-                virtual_memory: gauge("process_virtual_memory_bytes", "Virtual memory."),
-                open_fds: gauge("process_open_fds", "Open file descriptors."),
-                max_fds: gauge("process_max_fds", "Maximum number of open file descriptors."),
-                threads: gauge("process_threads", "Threads."),
-                allocated: gauge("clew_allocated_bytes", "Memory allocated by the process."),
-            }
-        }
-
-        fn read(&self) {
-            if let Ok(stat) = std::fs::read_to_string("/proc/self/stat") {
-                self.read_stat(&stat);
-            }
-            if let Ok(fds) = std::fs::read_dir("/proc/self/fd") {
-                self.open_fds.set(as_f64(fds.count() as u64));
-            }
-            let limit = rustix::process::getrlimit(rustix::process::Resource::Nofile).current;
-            if let Some(limit) = limit {
-                self.max_fds.set(as_f64(limit));
-            }
-            // The allocator caches its statistics until the epoch is advanced.
-            if tikv_jemalloc_ctl::epoch::advance().is_ok()
-                && let Ok(bytes) = tikv_jemalloc_ctl::stats::allocated::read()
-            {
-                self.allocated.set(as_f64(bytes as u64));
-            }
-        }
-
-        fn read_stat(&self, stat: &str) {
-            // Fields are counted after the command's closing bracket (proc(5): state is field 3).
-            let Some((_, rest)) = stat.rsplit_once(')') else { return };
-            let fields: Vec<&str> = rest.split_whitespace().collect();
+    let start = metrics.float_gauge("process_start_time_seconds", "Start time, Unix seconds.");
+    start.set(clock.now_unix().as_seconds() as f64);
+    let cpu = metrics.float_counter("process_cpu_seconds_total", "User and system CPU time.");
+    let resident = metrics.float_gauge("process_resident_memory_bytes", "Resident memory.");
+    let virtual_memory = metrics.float_gauge("process_virtual_memory_bytes", "Virtual memory.");
+    let open_fds = metrics.float_gauge("process_open_fds", "Open file descriptors.");
+    let max_fds =
+        metrics.float_gauge("process_max_fds", "Maximum number of open file descriptors.");
+    let threads = metrics.float_gauge("process_threads", "Threads.");
+    let allocated = metrics.float_gauge("clew_allocated_bytes", "Memory allocated by the process.");
+    metrics.on_scrape(move || {
+        // Fields are counted after the command's closing bracket (proc(5): state is field 3).
+        if let Ok(stat) = std::fs::read_to_string("/proc/self/stat")
+            && let Some((_, rest)) = stat.rsplit_once(')')
+        {
             let number = |field: usize| {
-                fields.get(field - 3).and_then(|text| text.parse::<u64>().ok()).unwrap_or(0)
+                let text = rest.split_whitespace().nth(field - 3);
+                text.and_then(|text| text.parse::<u64>().ok()).unwrap_or(0) as f64
             };
-            let seconds = as_f64(number(14) + number(15)) / TICKS_PER_SECOND;
-            let passed = seconds - self.cpu.get();
-            if passed > 0.0 {
-                self.cpu.inc_by(passed);
-            }
-            self.threads.set(as_f64(number(20)));
-            self.virtual_memory.set(as_f64(number(23)));
-            const PAGE_BYTES: u64 = 4096;
-            self.resident.set(as_f64(number(24) * PAGE_BYTES));
+            let seconds = (number(14) + number(15)) / TICKS_PER_SECOND;
+            cpu.inc_by((seconds - cpu.get()).max(0.0));
+            threads.set(number(20));
+            virtual_memory.set(number(23));
+            resident.set(number(24) * PAGE_BYTES);
         }
-    }
-
-    #[allow(clippy::cast_precision_loss, reason = "metrics are doubles")]
-    fn as_f64(number: u64) -> f64 {
-        number as f64
-    }
-
-    impl Collector for ProcessCollector {
-        fn desc(&self) -> Vec<&Desc> {
-            let gauges = [
-                &self.resident,
-                &self.virtual_memory,
-                &self.open_fds,
-                &self.max_fds,
-                &self.threads,
-                &self.allocated,
-            ];
-            let mut desc = self.cpu.desc();
-            desc.extend(gauges.into_iter().flat_map(Collector::desc));
-            desc
+        if let Ok(fds) = std::fs::read_dir("/proc/self/fd") {
+            open_fds.set(fds.count() as f64);
         }
-
-        fn collect(&self) -> Vec<MetricFamily> {
-            self.read();
-            let gauges = [
-                &self.resident,
-                &self.virtual_memory,
-                &self.open_fds,
-                &self.max_fds,
-                &self.threads,
-                &self.allocated,
-            ];
-            let mut families = self.cpu.collect();
-            families.extend(gauges.into_iter().flat_map(Collector::collect));
-            families
+        if let Some(limit) = rustix::process::getrlimit(rustix::process::Resource::Nofile).current {
+            max_fds.set(limit as f64);
         }
-    }
+        // The allocator caches its statistics until the epoch is advanced.
+        if tikv_jemalloc_ctl::epoch::advance().is_ok()
+            && let Ok(bytes) = tikv_jemalloc_ctl::stats::allocated::read()
+        {
+            allocated.set(bytes as f64);
+        }
+    });
 }
 
 #[cfg(test)]

@@ -6,7 +6,6 @@ mod idle;
 mod open_files;
 mod oversized_head;
 mod stall_timeout;
-mod tracked_body;
 
 use std::convert::Infallible;
 use std::net::SocketAddr;
@@ -15,44 +14,46 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use axum::Router;
-use axum::body::Body;
+use axum::body::{Body, HttpBody};
 use clew_runtime::{Clock, StopToken, TaskSpawner};
 use http::header::CONNECTION;
 use http::{HeaderValue, Request, Response, Version};
+use http_body_util::BodyExt;
 use hyper::body::Incoming;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpListener;
 use tokio::sync::Semaphore;
-use tower::{Service, ServiceExt};
+use tower::ServiceExt;
 
-use self::idle::{ConnectionSlot, IdleTracker};
+use self::idle::{ConnectionSlot, IdleTracker, InFlightGuard};
 use self::oversized_head::OversizedHeadStream;
 use self::stall_timeout::StallTimeoutStream;
 use crate::tls::{ClientNames, TlsCredentials};
 
+/// Connections open at the same time; more wait in the listen queue. Fewer where the process may
+/// not open many files.
+const CONNECTIONS_MAX: usize = 16_384;
+/// How long a client may refuse to take any byte of a response.
+const STALL_TIMEOUT: Duration = Duration::from_secs(60);
+/// The largest request head.
+const HEADER_BYTES_MAX: u32 = 64 << 10;
+/// Requests in flight on one HTTP/2 connection.
+const STREAMS_MAX: u32 = 1_000;
+/// How long open requests may take to finish after the stop signal.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(20);
+
 /// Limits of one listener.
 #[derive(Debug, Clone)]
 pub struct ListenerLimits {
-    /// Connections open at the same time; more wait in the listen queue. Fewer where the process
-    /// may not open many files.
-    pub connections_max: usize,
     /// The timeout for the TLS handshake, and for the request headers from their first byte.
     pub header_timeout: Duration,
     /// How long a connection of HTTP/1 may wait for a request. HTTP/2 has pings and `age_max`.
     pub idle_timeout: Duration,
     /// The maximum number of idle connections; beyond it, the longest idle one is closed. At most
-    /// half of `connections_max`.
+    /// half of all connections.
     pub idle_max: usize,
-    /// How long a client may refuse to take any byte of a response.
-    pub stall_timeout: Duration,
-    /// The largest request head, in bytes.
-    pub header_bytes_max: u32,
-    /// Requests in flight on one HTTP/2 connection.
-    pub streams_max: u32,
-    /// How long open requests may take to finish after the stop signal.
-    pub drain: Duration,
     /// After about this time, a connection accepts no more requests, and the client opens another
     /// one, possibly to a new server. Requests in progress are finished, and with HTTP/1, one more
     /// request is answered. The actual time is up to a tenth longer, so that connections that were
@@ -64,14 +65,9 @@ pub struct ListenerLimits {
 impl Default for ListenerLimits {
     fn default() -> Self {
         ListenerLimits {
-            connections_max: 16_384,
             header_timeout: Duration::from_secs(30),
             idle_timeout: Duration::from_secs(620),
             idle_max: 4_096,
-            stall_timeout: Duration::from_secs(60),
-            header_bytes_max: 64 << 10,
-            streams_max: 1_000,
-            drain: Duration::from_secs(20),
             age_max: None,
         }
     }
@@ -98,7 +94,7 @@ impl From<TcpListener> for Listener {
 }
 
 /// Serves `router` on `listener` until `stop`, then drains: requests that are open may finish
-/// within [`ListenerLimits::drain`], then their connections are cut.
+/// within `DRAIN_TIMEOUT`, then their connections are cut.
 pub async fn serve(
     listener: impl Into<Listener>,
     router: Router,
@@ -108,13 +104,12 @@ pub async fn serve(
     stop: StopToken,
 ) {
     let Listener { socket, credentials } = listener.into();
-    let connections_max = limits.connections_max.min(open_files::connections_max());
+    let connections_max = CONNECTIONS_MAX.min(open_files::connections_max());
     let open = Arc::new(Semaphore::new(connections_max));
-    let builder = connection_builder(&limits);
+    let builder = connection_builder();
     let idle_max = limits.idle_max.min(connections_max / 2).max(1);
     let idle = IdleTracker::new(clock.clone(), idle_max, limits.idle_timeout);
-    let server =
-        ConnectionContext { builder, router, clock: clock.clone(), limits: limits.clone(), idle };
+    let server = ConnectionContext { builder, router, clock: clock.clone(), limits, idle };
     let server = Arc::new(server);
     let cut = StopToken::new();
     loop {
@@ -148,13 +143,7 @@ pub async fn serve(
             // `cut` keeps a client that never finishes from blocking shutdown.
             match credentials.filter(|_| is_plain != Some(true)) {
                 None => {
-                    cut.run_until_stopped(server.serve(
-                        stream,
-                        ConnectionPeer { addr: peer, names: None },
-                        slot,
-                        &stop,
-                    ))
-                    .await;
+                    cut.run_until_stopped(server.serve(stream, peer, None, slot, &stop)).await;
                 }
                 Some(credentials) => {
                     let accepted =
@@ -162,11 +151,8 @@ pub async fn serve(
                     if let Some(Some(stream)) = accepted.await {
                         let certificates = stream.get_ref().1.peer_certificates();
                         let own = certificates.and_then(<[_]>::first);
-                        let peer = ConnectionPeer {
-                            addr: peer,
-                            names: own.map(ClientNames::from_certificate),
-                        };
-                        cut.run_until_stopped(server.serve(stream, peer, slot, &stop)).await;
+                        let names = own.map(ClientNames::from_certificate);
+                        cut.run_until_stopped(server.serve(stream, peer, names, slot, &stop)).await;
                     }
                 }
             }
@@ -176,17 +162,10 @@ pub async fn serve(
     drop(socket);
     // Each connection holds a permit until it ends.
     let all = open.acquire_many(u32::try_from(connections_max).unwrap_or(u32::MAX));
-    if clock.timeout(limits.drain, all).await.is_none() {
+    if clock.timeout(DRAIN_TIMEOUT, all).await.is_none() {
         tracing::warn!("requests were still running when the shutdown timed out");
         cut.stop();
     }
-}
-
-/// The other end of a connection.
-struct ConnectionPeer {
-    addr: SocketAddr,
-    /// The names in the client certificate, if there is one.
-    names: Option<ClientNames>,
 }
 
 /// What every connection of a listener needs.
@@ -203,25 +182,20 @@ impl ConnectionContext {
     async fn serve<S>(
         &self,
         stream: S,
-        peer: ConnectionPeer,
+        peer: SocketAddr,
+        names: Option<ClientNames>,
         slot: Arc<ConnectionSlot>,
         stop: &StopToken,
     ) where
         S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
     {
-        let ListenerLimits { header_timeout, stall_timeout, .. } = self.limits;
-        let stream = StallTimeoutStream::new(
-            stream,
-            &self.clock,
-            slot.clone(),
-            header_timeout,
-            stall_timeout,
-        );
+        let timeout = self.limits.header_timeout;
+        let stream =
+            StallTimeoutStream::new(stream, &self.clock, slot.clone(), timeout, STALL_TIMEOUT);
         let stream = OversizedHeadStream::new(stream);
-        let addr = peer.addr;
-        let (router, activity) =
-            (self.router.clone(), Arc::new(ConnectionActivity::new(peer, slot)));
-        let shared_activity = activity.clone();
+        let (id, is_http2, is_old) = (ConnectionId(peer), false.into(), false.into());
+        let activity = Arc::new(ConnectionActivity { id, names, slot, is_http2, is_old });
+        let (router, shared_activity) = (self.router.clone(), activity.clone());
         let service = hyper::service::service_fn(move |request: Request<Incoming>| {
             let (router, activity) = (router.clone(), shared_activity.clone());
             async move { activity.handle_request(router, request).await }
@@ -232,7 +206,7 @@ impl ConnectionContext {
             biased;
             ended = &mut connection => Some(ended),
             () = stop.stopped() => None,
-            () = self.wait_for_max_age(addr, &activity) => None,
+            () = self.wait_for_max_age(peer, &activity) => None,
             () = activity.slot.evicted() => None,
             () = activity.http1_idle_timeout() => None,
         };
@@ -270,6 +244,7 @@ pub struct ConnectionId(pub SocketAddr);
 /// The state that the requests of a connection share.
 struct ConnectionActivity {
     id: ConnectionId,
+    /// The names in the client certificate, if there is one.
     names: Option<ClientNames>,
     slot: Arc<ConnectionSlot>,
     is_http2: AtomicBool,
@@ -277,17 +252,6 @@ struct ConnectionActivity {
 }
 
 impl ConnectionActivity {
-    fn new(peer: ConnectionPeer, slot: Arc<ConnectionSlot>) -> ConnectionActivity {
-        let (is_http2, is_old) = (AtomicBool::default(), AtomicBool::default());
-        ConnectionActivity {
-            id: ConnectionId(peer.addr),
-            names: peer.names,
-            slot,
-            is_http2,
-            is_old,
-        }
-    }
-
     /// Completes when a connection of HTTP/1 waits too long for a request.
     async fn http1_idle_timeout(&self) {
         self.slot.timed_out().await;
@@ -311,41 +275,45 @@ impl ConnectionActivity {
         }
         let is_http2 = request.version() == Version::HTTP_2;
         self.is_http2.store(is_http2, Ordering::Relaxed);
-        let mut response = call(router, request).await?;
+        let mut response = router.oneshot(request).await?;
         if !is_http2 && self.is_old.load(Ordering::Relaxed) {
             response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
         }
-        Ok(response.map(|body| tracked_body::track_body(body, busy)))
+        Ok(response.map(|body| track_body(body, busy)))
     }
 }
 
-fn connection_builder(limits: &ListenerLimits) -> auto::Builder<TokioExecutor> {
+/// Keeps the connection busy while the body streams. A body of known length is already in memory
+/// and needs no tracking.
+fn track_body(body: Body, busy: InFlightGuard) -> Body {
+    if body.size_hint().exact().is_some() {
+        return body;
+    }
+    // The closure owns the guard, and is dropped with the body.
+    Body::new(body.map_err(move |error| {
+        let _busy = &busy;
+        error
+    }))
+}
+
+fn connection_builder() -> auto::Builder<TokioExecutor> {
     let mut builder = auto::Builder::new(TokioExecutor::new());
     builder
         .http1()
         .timer(TokioTimer::new())
         // `StallTimeoutStream` enforces the header timeout.
         .header_read_timeout(None::<Duration>)
-        .max_buf_size(usize::try_from(limits.header_bytes_max).unwrap_or(64 << 10).max(8192));
+        .max_buf_size(HEADER_BYTES_MAX as usize);
     builder
         .http2()
         .timer(TokioTimer::new())
-        .max_header_list_size(limits.header_bytes_max)
-        .max_concurrent_streams(limits.streams_max)
+        .max_header_list_size(HEADER_BYTES_MAX)
+        .max_concurrent_streams(STREAMS_MAX)
         .initial_stream_window_size(1 << 20)
         .initial_connection_window_size(4 << 20)
         .keep_alive_interval(Duration::from_secs(30))
         .keep_alive_timeout(Duration::from_secs(20));
     builder
-}
-
-async fn call(router: Router, request: Request<Incoming>) -> Result<Response<Body>, Infallible> {
-    let mut service = router.into_service::<Incoming>();
-    let ready = match service.ready().await {
-        Ok(ready) => ready,
-        Err(never) => match never {},
-    };
-    ready.call(request).await
 }
 
 #[cfg(test)]
@@ -406,10 +374,11 @@ mod tests {
         }
     }
 
-    /// Reads a response with this body.
-    async fn read_response(client: &mut TcpStream, body: &str) -> String {
+    /// Sends a request and reads its response.
+    async fn get_hello(client: &mut TcpStream) -> String {
+        client.write_all(b"GET / HTTP/1.1\r\nhost: x\r\n\r\n").await.unwrap();
         let mut response = Vec::new();
-        while !response.ends_with(body.as_bytes()) {
+        while !response.ends_with(b"hello") {
             assert_ne!(client.read_buf(&mut response).await.unwrap(), 0);
         }
         String::from_utf8(response).unwrap()
@@ -424,16 +393,13 @@ mod tests {
         };
         let fixture = test_server_with(limits).await;
         let mut client = TcpStream::connect(fixture.addr).await.unwrap();
-        let send_request = b"GET / HTTP/1.1\r\nhost: x\r\n\r\n";
-        client.write_all(send_request).await.unwrap();
-        assert!(!read_response(&mut client, "hello").await.contains("connection: close"));
+        assert!(!get_hello(&mut client).await.contains("connection: close"));
         // Idle, it stays open: the next request may be on its way.
         for _ in 0..60 {
             tokio::task::yield_now().await;
             fixture.time.advance(Duration::from_secs(1));
         }
-        client.write_all(send_request).await.unwrap();
-        assert!(read_response(&mut client, "hello").await.contains("connection: close"));
+        assert!(get_hello(&mut client).await.contains("connection: close"));
         assert_eq!(client.read(&mut [0; 10]).await.unwrap(), 0);
     }
 
@@ -442,11 +408,7 @@ mod tests {
         let fixture = test_server().await;
         let mut client = TcpStream::connect(fixture.addr).await.unwrap();
         for _ in 0..2 {
-            client.write_all(b"GET / HTTP/1.1\r\nhost: x\r\n\r\n").await.unwrap();
-            let mut response = Vec::new();
-            while !response.ends_with(b"hello") {
-                assert_ne!(client.read_buf(&mut response).await.unwrap(), 0);
-            }
+            get_hello(&mut client).await;
             // Longer than load balancers keep connections.
             fixture.time.advance(Duration::from_secs(600));
         }
@@ -458,15 +420,13 @@ mod tests {
             test_server_with(ListenerLimits { idle_max: 2, ..ListenerLimits::default() }).await;
         let send_request = async || {
             let mut client = TcpStream::connect(fixture.addr).await.unwrap();
-            client.write_all(b"GET / HTTP/1.1\r\nhost: x\r\n\r\n").await.unwrap();
-            read_response(&mut client, "hello").await;
+            get_hello(&mut client).await;
             client
         };
         let (mut first, mut second, _third) =
             (send_request().await, send_request().await, send_request().await);
         assert_eq!(first.read(&mut [0; 10]).await.unwrap(), 0);
-        second.write_all(b"GET / HTTP/1.1\r\nhost: x\r\n\r\n").await.unwrap();
-        read_response(&mut second, "hello").await;
+        get_hello(&mut second).await;
     }
 
     #[tokio::test]

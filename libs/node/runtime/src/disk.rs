@@ -2,11 +2,7 @@
 
 use std::fs::File;
 use std::io::Write;
-use std::path::{Path, PathBuf};
-
-use prometheus::core::{Collector, Desc};
-use prometheus::proto::MetricFamily;
-use prometheus::{Gauge, Opts};
+use std::path::Path;
 
 use crate::MetricsRegistry;
 
@@ -24,10 +20,20 @@ pub fn write_synced(path: &Path, bytes: &[u8]) -> std::io::Result<()> {
 }
 
 /// Registers size and free space of the file system that `directory` is on.
+#[allow(clippy::cast_precision_loss, reason = "metrics are doubles")]
 pub fn register_disk_metrics(metrics: &MetricsRegistry, directory: &Path) {
-    if let Err(error) = metrics.registry().register(Box::new(DiskCollector::new(directory))) {
-        tracing::error!(%error, "cannot register disk metrics");
-    }
+    let size = metrics.float_gauge("clew_disk_size_bytes", "Size of the disk that holds data_dir.");
+    let available = metrics.float_gauge(
+        "clew_disk_available_bytes",
+        "Free space that this process may use on the disk that holds data_dir.",
+    );
+    let directory = directory.to_owned();
+    metrics.on_scrape(move || {
+        if let Some(disk) = DiskSpace::for_directory(&directory) {
+            size.set(disk.size as f64);
+            available.set(disk.available as f64);
+        }
+    });
 }
 
 /// How large a disk is, and how much of it this process may still use, in bytes.
@@ -44,51 +50,6 @@ impl DiskSpace {
         let unit = if disk.f_frsize == 0 { disk.f_bsize } else { disk.f_frsize };
         let bytes = |blocks: u64| blocks.saturating_mul(unit);
         Some(DiskSpace { size: bytes(disk.f_blocks), available: bytes(disk.f_bavail) })
-    }
-}
-
-struct DiskCollector {
-    directory: PathBuf,
-    size: Gauge,
-    available: Gauge,
-}
-
-impl DiskCollector {
-    #[allow(clippy::expect_used, reason = "metric names are constants of the code")]
-    fn new(directory: &Path) -> DiskCollector {
-        let gauge = |name: &str, help: &str| {
-            Gauge::with_opts(Opts::new(name, help)).expect("a metric's name is valid")
-        };
-        DiskCollector {
-            directory: directory.to_owned(),
-            size: gauge("clew_disk_size_bytes", "Size of the disk that holds data_dir."),
-            available: gauge(
-                "clew_disk_available_bytes",
-                "Free space that this process may use on the disk that holds data_dir.",
-            ),
-        }
-    }
-
-    #[allow(clippy::cast_precision_loss, reason = "metrics are doubles")]
-    fn read(&self) {
-        let Some(disk) = DiskSpace::for_directory(&self.directory) else { return };
-        self.size.set(disk.size as f64);
-        self.available.set(disk.available as f64);
-    }
-}
-
-impl Collector for DiskCollector {
-    fn desc(&self) -> Vec<&Desc> {
-        let mut desc = self.size.desc();
-        desc.extend(self.available.desc());
-        desc
-    }
-
-    fn collect(&self) -> Vec<MetricFamily> {
-        self.read();
-        let mut families = self.size.collect();
-        families.extend(self.available.collect());
-        families
     }
 }
 

@@ -7,6 +7,7 @@
 use std::time::Duration;
 
 use clew_model::ErrorKind;
+use clew_model::wire::{ProtobufField, ProtobufReader, put_bytes_field, put_varint_field};
 use http::StatusCode;
 use tonic::metadata::{MetadataMap, MetadataValue};
 use tonic::{Code, Status};
@@ -129,7 +130,6 @@ pub fn is_service_status(status: &Status) -> bool {
 /// An encoded `google.rpc.Status` with one `google.rpc.RetryInfo` in its details
 /// (googleapis `google/rpc/status.proto`, `error_details.proto`).
 pub fn retry_info_details(code: Code, message: &str, delay: Duration) -> Vec<u8> {
-    use clew_model::wire::{put_bytes_field, put_varint_field};
     let mut duration = Vec::new();
     put_varint_field(&mut duration, 1, delay.as_secs());
     put_varint_field(&mut duration, 2, u64::from(delay.subsec_nanos()));
@@ -147,25 +147,17 @@ pub fn retry_info_details(code: Code, message: &str, delay: Duration) -> Vec<u8>
 
 /// The delay in encoded status details made by [`retry_info_details`] or another OTLP server.
 pub fn retry_delay(details: &[u8]) -> Option<Duration> {
-    let any = find_bytes(details, 3)?;
-    let retry_info = find_bytes(any, 2)?;
-    let duration = find_bytes(retry_info, 1)?;
-    let number = |number| {
-        clew_model::wire::ProtobufReader::new(duration)
-            .filter_map(Result::ok)
-            .find(|field| field.number == number)
-            .and_then(|field| field.varint().ok())
-            .unwrap_or(0)
-    };
+    let any = find_field(details, 3)?.bytes().ok()?;
+    let retry_info = find_field(any, 2)?.bytes().ok()?;
+    let duration = find_field(retry_info, 1)?.bytes().ok()?;
+    let number =
+        |number| find_field(duration, number).and_then(|field| field.varint().ok()).unwrap_or(0);
     let nanos = u32::try_from(number(2)).ok().filter(|nanos| *nanos < 1_000_000_000)?;
     Some(Duration::new(number(1), nanos))
 }
 
-fn find_bytes(message: &[u8], number: u32) -> Option<&[u8]> {
-    clew_model::wire::ProtobufReader::new(message)
-        .filter_map(Result::ok)
-        .find(|field| field.number == number)
-        .and_then(|field| field.bytes().ok())
+fn find_field(message: &[u8], number: u32) -> Option<ProtobufField<'_>> {
+    ProtobufReader::new(message).flatten().find(|field| field.number == number)
 }
 
 #[cfg(test)]

@@ -1,9 +1,12 @@
 //! The registry of a process's Prometheus metrics, passed down as a value.
 
+use std::sync::Arc;
+
+use parking_lot::Mutex;
 use prometheus::core::{Collector, GenericCounter, GenericCounterVec};
 use prometheus::{
-    CounterVec, Encoder, Gauge, GaugeVec, Histogram, HistogramOpts, HistogramVec, IntCounter,
-    IntCounterVec, IntGauge, IntGaugeVec, Opts, Registry, TextEncoder,
+    Counter, CounterVec, Encoder, Gauge, GaugeVec, Histogram, HistogramOpts, HistogramVec,
+    IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Opts, Registry, TextEncoder,
 };
 
 /// Buckets for request durations, in seconds.
@@ -12,25 +15,30 @@ pub const DURATION_SECONDS_BUCKETS: [f64; 14] =
 
 /// A cheap handle to a registry. Registering the same metric twice gives the first one's name and
 /// help with separate values, and is logged: names are constants, so it is a bug.
-#[derive(Debug, Clone)]
-pub struct MetricsRegistry(Registry);
+#[derive(Clone, Default)]
+pub struct MetricsRegistry {
+    registry: Registry,
+    scrape_hooks: Arc<Mutex<Vec<ScrapeHook>>>,
+}
 
-impl Default for MetricsRegistry {
-    fn default() -> Self {
-        MetricsRegistry::new()
+type ScrapeHook = Box<dyn Fn() + Send>;
+
+impl std::fmt::Debug for MetricsRegistry {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        self.registry.fmt(f)
     }
 }
 
 impl MetricsRegistry {
     /// An empty registry.
     pub fn new() -> MetricsRegistry {
-        MetricsRegistry(Registry::new())
+        MetricsRegistry::default()
     }
 
     fn register<C: Collector + Clone + 'static>(&self, metric: Result<C, prometheus::Error>) -> C {
         #[allow(clippy::expect_used, reason = "metric names and labels are constants of the code")]
         let metric = metric.expect("a metric's name, labels and buckets are valid");
-        if let Err(error) = self.0.register(Box::new(metric.clone())) {
+        if let Err(error) = self.registry.register(Box::new(metric.clone())) {
             tracing::error!(%error, "cannot register a metric");
         }
         metric
@@ -64,6 +72,11 @@ impl MetricsRegistry {
         self.register(GaugeVec::new(Opts::new(name, help), labels))
     }
 
+    /// A counter of seconds or other fractions.
+    pub fn float_counter(&self, name: &str, help: &str) -> Counter {
+        self.register(Counter::with_opts(Opts::new(name, help)))
+    }
+
     /// Counters of seconds or other fractions by label.
     pub fn float_counters(&self, name: &str, help: &str, labels: &[&str]) -> CounterVec {
         self.register(CounterVec::new(Opts::new(name, help), labels))
@@ -81,9 +94,9 @@ impl MetricsRegistry {
         self.register(HistogramVec::new(opts, labels))
     }
 
-    /// The Prometheus registry itself.
-    pub fn registry(&self) -> &Registry {
-        &self.0
+    /// Calls `refresh` before each scrape, to set metrics that are read from the system.
+    pub fn on_scrape(&self, refresh: impl Fn() + Send + 'static) {
+        self.scrape_hooks.lock().push(Box::new(refresh));
     }
 
     /// Everything in the Prometheus text format.
@@ -91,8 +104,9 @@ impl MetricsRegistry {
     /// # Errors
     /// The encoder's, for metrics that do not belong together.
     pub fn render(&self) -> Result<String, prometheus::Error> {
+        self.scrape_hooks.lock().iter().for_each(|refresh| refresh());
         let mut out = Vec::new();
-        TextEncoder::new().encode(&self.0.gather(), &mut out)?;
+        TextEncoder::new().encode(&self.registry.gather(), &mut out)?;
         Ok(String::from_utf8_lossy(&out).into_owned())
     }
 }

@@ -31,6 +31,10 @@ fn jwk(pair: &EcdsaKeyPair, id: &str) -> Value {
     json!({"kty": "EC", "crv": "P-256", "use": "sig", "kid": id, "x": x, "y": y})
 }
 
+fn key_set(keys: &[Value]) -> SigningKeys {
+    SigningKeys::parse(json!({"keys": keys}).to_string().as_bytes()).unwrap()
+}
+
 fn sign(pair: &EcdsaKeyPair, header: &Value, claims: &Value) -> String {
     let signed = format!("{}.{}", encode_segment(header), encode_segment(claims));
     let signature = pair.sign(&SystemRandom::new(), signed.as_bytes()).unwrap();
@@ -58,8 +62,7 @@ fn claims(change: impl FnOnce(&mut Value)) -> Value {
 #[test]
 fn tokens_are_for_clew_and_of_its_provider() {
     let pair = generate_key_pair();
-    let keys =
-        SigningKeys::parse(json!({"keys": [jwk(&pair, "a")]}).to_string().as_bytes()).unwrap();
+    let keys = key_set(&[jwk(&pair, "a")]);
     let header = json!({"alg": "ES256", "kid": "a"});
     let identify = |claims: &Value| issuer().identify(&sign(&pair, &header, claims), &keys, NOW);
     let credential = identify(&claims(|_| ())).unwrap();
@@ -90,8 +93,7 @@ fn tokens_are_for_clew_and_of_its_provider() {
 #[test]
 fn only_the_key_of_the_provider_signs() {
     let [ours, other] = [generate_key_pair(), generate_key_pair()];
-    let jwks = json!({"keys": [jwk(&ours, "a"), {"kty": "oct", "kid": "b", "k": "c2VjcmV0"}]});
-    let keys = SigningKeys::parse(jwks.to_string().as_bytes()).unwrap();
+    let keys = key_set(&[jwk(&ours, "a"), json!({"kty": "oct", "kid": "b", "k": "c2VjcmV0"})]);
     assert_eq!(keys.len(), 1);
     let claims = claims(|_| ());
     let refused = |token: &str| issuer().identify(token, &keys, NOW).unwrap_err();
@@ -152,7 +154,7 @@ fn keys_that_sign_nothing_are_left_out() {
     // One without a name is for tokens that name none.
     let mut nameless = jwk(&pair, "");
     nameless.as_object_mut().unwrap().remove("kid");
-    let keys = SigningKeys::parse(json!({"keys": [nameless]}).to_string().as_bytes()).unwrap();
+    let keys = key_set(&[nameless]);
     let token = sign(&pair, &json!({"alg": "ES256"}), &claims(|_| ()));
     assert!(issuer().identify(&token, &keys, NOW).is_ok());
 }
@@ -183,8 +185,7 @@ fn denial_names_actual_and_expected_claims() {
 #[test]
 fn logout_tokens_are_refused() {
     let pair = generate_key_pair();
-    let keys =
-        SigningKeys::parse(json!({"keys": [jwk(&pair, "a")]}).to_string().as_bytes()).unwrap();
+    let keys = key_set(&[jwk(&pair, "a")]);
     let logout = json!({"http://schemas.openid.net/event/backchannel-logout": {}});
     for (typ, claim, value, is_accepted) in [
         ("JWT", "typ", json!("ID"), true),
@@ -215,8 +216,7 @@ fn sign_in(settings: &Value, extra: &Value) -> Credential {
     merge(&mut config, settings);
     let issuer = JwtIssuer::new(&serde_json::from_value(config).unwrap(), true).unwrap().unwrap();
     let pair = generate_key_pair();
-    let keys =
-        SigningKeys::parse(json!({"keys": [jwk(&pair, "a")]}).to_string().as_bytes()).unwrap();
+    let keys = key_set(&[jwk(&pair, "a")]);
     let token = sign(&pair, &json!({"alg": "ES256"}), &claims(|claims| merge(claims, extra)));
     issuer.identify(&token, &keys, NOW).unwrap()
 }
@@ -261,22 +261,10 @@ fn tenants_are_found_where_providers_put_them() {
     ] {
         let settings = json!({"rights": ["read"], "tenants": ["*"], "tenants_claim": claim});
         let credential = sign_in(&settings, &extra);
-        assert_eq!(
-            format_permissions(&credential),
-            format!("read:{expected}"),
-            "{claim} in {extra}"
-        );
-        assert_eq!(
-            credential.warnings.len(),
-            usize::from(warning.is_some()),
-            "{:?}",
-            credential.warnings
-        );
-        assert!(
-            warning.is_none_or(|text| credential.warnings[0].contains(text)),
-            "{:?}",
-            credential.warnings
-        );
+        let (permissions, warnings) = (format_permissions(&credential), &credential.warnings);
+        assert_eq!(permissions, format!("read:{expected}"), "{claim} in {extra}");
+        assert_eq!(warnings.len(), usize::from(warning.is_some()), "{warnings:?}");
+        assert!(warning.is_none_or(|text| warnings[0].contains(text)), "{warnings:?}");
     }
 }
 

@@ -12,6 +12,7 @@ use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio_rustls::client::TlsStream;
+use tokio_util::either::Either;
 
 use crate::tls::{FailedHandshake, PLAIN_TEXT, TlsCredentials};
 
@@ -57,15 +58,11 @@ impl DialTarget {
 
 /// A connection to another node.
 pub(super) struct NodeConnection {
-    wire: NodeStream,
+    /// Plain text on the left, TLS on the right.
+    wire: Either<TcpStream, Box<TlsStream<TcpStream>>>,
     target: Arc<DialTarget>,
     /// Whether the peer has sent application data, which shows that it accepted this side.
     is_accepted: bool,
-}
-
-enum NodeStream {
-    Plain(TcpStream),
-    Encrypted(Box<TlsStream<TcpStream>>),
 }
 
 impl NodeConnection {
@@ -76,9 +73,9 @@ impl NodeConnection {
         target: Arc<DialTarget>,
     ) -> Result<NodeConnection> {
         let wire = match credentials {
-            None => NodeStream::Plain(socket),
+            None => Either::Left(socket),
             Some(credentials) => match credentials.connect(socket).await {
-                Ok(stream) => NodeStream::Encrypted(Box::new(stream)),
+                Ok(stream) => Either::Right(Box::new(stream)),
                 Err(error) if credentials.allows_plaintext() && is_plaintext(&error) => {
                     return Err(ONLY_PLAINTEXT.into());
                 }
@@ -93,7 +90,7 @@ impl NodeConnection {
         if self.is_accepted || bytes.is_empty() {
             return Ok(());
         }
-        if matches!(self.wire, NodeStream::Plain(_)) && bytes.starts_with(&ALERT) {
+        if matches!(self.wire, Either::Left(_)) && bytes.starts_with(&ALERT) {
             let why = "it uses TLS, but this process has no certificate (set rpc.tls, or --tls-cert; \
                        in the Helm chart, rpc.tls.existingSecret)";
             return Err(Error::new(ErrorKind::InvalidData, self.target.record_refusal(why)));
@@ -102,9 +99,7 @@ impl NodeConnection {
         *self.target.refusal.lock() = None;
         Ok(())
     }
-}
 
-impl NodeConnection {
     /// A server that refuses this side closes the connection after its reason, so writing may fail
     /// before the reason was read. So this waits for the reason, which has arrived, or for the end
     /// of the stream.
@@ -142,10 +137,7 @@ impl AsyncRead for NodeConnection {
     ) -> Poll<Result<()>> {
         let this = self.get_mut();
         let before = buf.filled().len();
-        let result = match &mut this.wire {
-            NodeStream::Plain(stream) => Pin::new(stream).poll_read(cx, buf),
-            NodeStream::Encrypted(stream) => Pin::new(stream).poll_read(cx, buf),
-        };
+        let result = Pin::new(&mut this.wire).poll_read(cx, buf);
         match result {
             Poll::Ready(Ok(())) => Poll::Ready(this.on_read(&buf.filled()[before..])),
             Poll::Ready(Err(error)) => Poll::Ready(Err(explain_error(error, &this.target))),
@@ -157,10 +149,7 @@ impl AsyncRead for NodeConnection {
 impl AsyncWrite for NodeConnection {
     fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<Result<usize>> {
         let this = self.get_mut();
-        let result = match &mut this.wire {
-            NodeStream::Plain(stream) => Pin::new(stream).poll_write(cx, buf),
-            NodeStream::Encrypted(stream) => Pin::new(stream).poll_write(cx, buf),
-        };
+        let result = Pin::new(&mut this.wire).poll_write(cx, buf);
         this.on_write(cx, result)
     }
 
@@ -170,33 +159,21 @@ impl AsyncWrite for NodeConnection {
         bufs: &[IoSlice<'_>],
     ) -> Poll<Result<usize>> {
         let this = self.get_mut();
-        let result = match &mut this.wire {
-            NodeStream::Plain(stream) => Pin::new(stream).poll_write_vectored(cx, bufs),
-            NodeStream::Encrypted(stream) => Pin::new(stream).poll_write_vectored(cx, bufs),
-        };
+        let result = Pin::new(&mut this.wire).poll_write_vectored(cx, bufs);
         this.on_write(cx, result)
     }
 
     fn is_write_vectored(&self) -> bool {
-        match &self.wire {
-            NodeStream::Plain(stream) => stream.is_write_vectored(),
-            NodeStream::Encrypted(stream) => stream.is_write_vectored(),
-        }
+        self.wire.is_write_vectored()
     }
 
     fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result<()>> {
         let this = self.get_mut();
-        let result = match &mut this.wire {
-            NodeStream::Plain(stream) => Pin::new(stream).poll_flush(cx),
-            NodeStream::Encrypted(stream) => Pin::new(stream).poll_flush(cx),
-        };
+        let result = Pin::new(&mut this.wire).poll_flush(cx);
         this.on_write(cx, result)
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result<()>> {
-        match &mut self.get_mut().wire {
-            NodeStream::Plain(stream) => Pin::new(stream).poll_shutdown(cx),
-            NodeStream::Encrypted(stream) => Pin::new(stream).poll_shutdown(cx),
-        }
+        Pin::new(&mut self.get_mut().wire).poll_shutdown(cx)
     }
 }

@@ -2,28 +2,13 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::task::{Context, Poll};
 
-use futures::future::BoxFuture;
 use tonic::Code;
 use tonic::body::Body;
 use tower::util::BoxCloneSyncService;
-use tower::{Service, ServiceExt};
+use tower::{ServiceExt, service_fn};
 
-use super::{BoxError, Channel};
-
-/// Equivalent servers, and the index of the one in use.
-#[derive(Clone)]
-pub(super) struct FailoverChannel {
-    channels: Arc<[Channel]>,
-    current: Arc<AtomicUsize>,
-}
-
-impl FailoverChannel {
-    pub(super) fn new(channels: Vec<Channel>) -> FailoverChannel {
-        FailoverChannel { channels: channels.into(), current: Arc::default() }
-    }
-}
+use super::Channel;
 
 /// A call in flight. Unless it succeeds, later calls go to the next server, also if the caller
 /// times out.
@@ -48,29 +33,6 @@ impl Drop for FailoverAttempt {
     }
 }
 
-impl Service<http::Request<Body>> for FailoverChannel {
-    type Response = http::Response<Body>;
-    type Error = BoxError;
-    type Future = BoxFuture<'static, Result<http::Response<Body>, BoxError>>;
-
-    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), BoxError>> {
-        Poll::Ready(Ok(()))
-    }
-
-    fn call(&mut self, request: http::Request<Body>) -> Self::Future {
-        let index = self.current.load(Ordering::Relaxed);
-        let channel = self.channels.get(index % self.channels.len().max(1)).cloned();
-        let current = self.current.clone();
-        Box::pin(async move {
-            let Some(channel) = channel else { return Err("no server is known".into()) };
-            let mut attempt = FailoverAttempt { index, current, succeeded: false };
-            let response = channel.oneshot(request).await;
-            attempt.succeeded = response.as_ref().is_ok_and(|response| !is_unavailable(response));
-            response
-        })
-    }
-}
-
 /// Whether the response has the gRPC status `UNAVAILABLE`.
 fn is_unavailable(response: &http::Response<Body>) -> bool {
     let code =
@@ -82,15 +44,28 @@ impl Channel {
     /// A channel that uses one of several equivalent servers until it fails, and then the next.
     /// Failed calls are not retried.
     pub fn with_failover(channels: Vec<Channel>) -> Channel {
-        Channel(BoxCloneSyncService::new(FailoverChannel::new(channels)))
+        let channels: Arc<[Channel]> = channels.into();
+        // The index of the server in use.
+        let current = Arc::new(AtomicUsize::new(0));
+        Channel(BoxCloneSyncService::new(service_fn(move |request: http::Request<Body>| {
+            let index = current.load(Ordering::Relaxed);
+            let channel = channels.get(index % channels.len().max(1)).cloned();
+            let current = current.clone();
+            async move {
+                let Some(channel) = channel else { return Err("no server is known".into()) };
+                let mut attempt = FailoverAttempt { index, current, succeeded: false };
+                let response = channel.oneshot(request).await;
+                attempt.succeeded =
+                    response.as_ref().is_ok_and(|response| !is_unavailable(response));
+                response
+            }
+        })))
     }
 }
 
 #[cfg(test)]
 mod tests {
     use std::convert::Infallible;
-
-    use tower::service_fn;
 
     use super::*;
 
