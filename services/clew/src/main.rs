@@ -4,7 +4,6 @@ mod access;
 mod allocator;
 mod cli;
 mod demo;
-mod grpc_errors;
 mod http_client;
 mod import;
 mod jaeger_udp;
@@ -97,12 +96,12 @@ fn main() -> ExitCode {
             SloCommand::Check(command) => check_slo(command),
             SloCommand::List(command) => run_report(slo::list(command)),
         },
-        ClewCommand::Mute(command) => run_and_print(async |_| clew_tools::mute::run(command).await),
+        ClewCommand::Mute(command) => run_and_print(clew_tools::mute::run(command)),
         ClewCommand::Receivers(args) => run_with_exit_code(clew_tools::receivers::run(args)),
-        ClewCommand::Pin(command) => run_and_print(async |_| pin::run(command).await),
-        ClewCommand::Delete(command) => run_and_print(async |_| delete::run(command).await),
-        ClewCommand::Tenant(command) => run_and_print(async |_| tenant::run(command).await),
-        ClewCommand::Token(command) => run_and_print(async |_| token::run(command)),
+        ClewCommand::Pin(command) => run_and_print(pin::run(command)),
+        ClewCommand::Delete(command) => run_and_print(delete::run(command)),
+        ClewCommand::Tenant(command) => run_and_print(tenant::run(command)),
+        ClewCommand::Token(command) => run_and_print(async { token::run(command) }),
         ClewCommand::Sampling(command) => run_report(clew_tools::sampling::run(command)),
         ClewCommand::Block(command) => run_writing(async |out| blocks::run(command, out).await),
         ClewCommand::Analyse(command) => {
@@ -115,7 +114,7 @@ fn main() -> ExitCode {
         ClewCommand::Log(args) => run_streaming(async |out| log_repair::run(args, out)),
         ClewCommand::Probe(options) => probe(options),
         ClewCommand::Health(options) => run_with_exit_code(health::run(options)),
-        ClewCommand::CheckRollback(options) => run_and_print(async |_| rollback::check(&options)),
+        ClewCommand::CheckRollback(options) => run_and_print(async { rollback::check(&options) }),
         ClewCommand::MigrateConfig(options) => migrate(options),
         ClewCommand::Completion(options) => completion(options.shell),
         ClewCommand::Version => print(&format!("clew {}\n", env!("CARGO_PKG_VERSION"))),
@@ -166,7 +165,6 @@ fn run_streaming<E: Into<QueryCommandError>>(
 fn run_writing<E: Into<QueryCommandError>>(
     command: impl AsyncFnOnce(&mut dyn FnMut(&[u8])) -> Result<(), E>,
 ) -> ExitCode {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let mut out = std::io::stdout().lock();
     let mut escaper = out.is_terminal().then(TerminalEscaper::default);
     let mut write = |bytes: &[u8]| {
@@ -177,25 +175,16 @@ fn run_writing<E: Into<QueryCommandError>>(
             std::process::exit(1);
         }
     };
-    let result = match runtime {
-        Ok(runtime) => runtime.block_on(command(&mut write)).map_err(E::into),
-        Err(error) => Err(QueryCommandError::Failed(error.to_string())),
-    };
-    match result {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(error) => {
-            print_error(&error.to_string());
-            ExitCode::from(error.exit_code())
-        }
-    }
+    let result = block_on(async { command(&mut write).await.map_err(E::into) });
+    result.map_or_else(|error| command_error(&error), |()| ExitCode::SUCCESS)
 }
 
 /// Runs a command that returns its output.
 fn run_and_print<E: Into<QueryCommandError>>(
-    command: impl AsyncFnOnce(()) -> Result<String, E>,
+    command: impl Future<Output = Result<String, E>>,
 ) -> ExitCode {
     run_streaming(async |out| {
-        out(&command(()).await?);
+        out(&command.await?);
         Ok::<_, E>(())
     })
 }
@@ -218,17 +207,10 @@ fn run_query(
     command: impl AsyncFnOnce(&mut dyn std::io::Write) -> Result<ResultStatus, QueryCommandError>,
 ) -> ExitCode {
     let mut out = std::io::BufWriter::new(std::io::stdout().lock());
-    let result = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
-        Ok(runtime) => runtime.block_on(command(&mut out)),
-        Err(error) => Err(QueryCommandError::Failed(error.to_string())),
-    };
-    match result {
+    match block_on(command(&mut out)) {
         Ok(status) => ExitCode::from(status.exit_code()),
         Err(error) if error.is_closed_pipe() => ExitCode::SUCCESS,
-        Err(error) => {
-            print_error(&error.to_string());
-            ExitCode::from(error.exit_code())
-        }
+        Err(error) => command_error(&error),
     }
 }
 
@@ -243,9 +225,7 @@ fn run_report(command: impl Future<Output = Result<QueryReport, QueryCommandErro
 }
 
 fn check_slo(command: SloCheckArgs) -> ExitCode {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let runtime = runtime.map_err(|error| error.to_string());
-    match runtime.and_then(|runtime| runtime.block_on(slo::check(command))) {
+    match block_on(slo::check(command)) {
         Ok(check) => {
             print(&check.message);
             if check.is_enough { ExitCode::SUCCESS } else { ExitCode::FAILURE }
@@ -261,11 +241,9 @@ fn probe(options: ProbeArgs) -> ExitCode {
     match probe::ProbeSettings::from_args(&options) {
         Ok(settings) if options.once => {
             let within = options.within.unwrap_or_default();
-            run_and_print(async |_| probe::once(settings, within).await)
+            run_and_print(probe::once(settings, within))
         }
-        Ok(settings) => {
-            run_and_print(async |_| probe::run(settings, options.listen, options.interval).await)
-        }
+        Ok(settings) => run_and_print(probe::run(settings, options.listen, options.interval)),
         Err(message) => usage_error(&message),
     }
 }
@@ -284,6 +262,17 @@ fn completion(shell: clap_complete::Shell) -> ExitCode {
     let mut script = Vec::new();
     clap_complete::generate(shell, &mut Cli::command(), "clew", &mut script);
     print(&String::from_utf8_lossy(&script))
+}
+
+/// Runs a command on this thread.
+fn block_on<T, E: From<String>>(command: impl Future<Output = Result<T, E>>) -> Result<T, E> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    runtime.map_err(|error| error.to_string())?.block_on(command)
+}
+
+fn command_error(error: &QueryCommandError) -> ExitCode {
+    print_error(&error.to_string());
+    ExitCode::from(error.exit_code())
 }
 
 fn usage_error(message: &str) -> ExitCode {

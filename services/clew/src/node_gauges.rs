@@ -96,6 +96,27 @@ impl ClusterGauges {
         }
     }
 
+    /// Keeps the gauges up to date until `stop`.
+    pub(crate) async fn publish(
+        self,
+        own_addr: String,
+        metastore: Channel,
+        topology: watch::Receiver<SharedTopology>,
+        clock: Clock,
+        stop: StopToken,
+    ) {
+        loop {
+            let response = clock.timeout(RESPONSE_TIMEOUT, fetch_status(metastore.clone())).await;
+            let status = response.and_then(Result::ok).filter(|status| status.leader == own_addr);
+            let topology = topology.borrow().clone();
+            let values = status.map(|status| ClusterGaugeValues::from_status(&topology, &status));
+            self.set(values.as_ref());
+            if stop.run_until_stopped(clock.sleep(POLL_INTERVAL)).await.is_none() {
+                return;
+            }
+        }
+    }
+
     fn set(&self, values: Option<&ClusterGaugeValues>) {
         self.leading.set(i64::from(values.is_some()));
         for gauges in [&self.members, &self.nodes, &self.shards] {
@@ -118,44 +139,6 @@ impl ClusterGauges {
         ] {
             let count = values.shards.iter().filter(|shard| **shard == health).count();
             set(&self.shards, &variant_name(health), count);
-        }
-    }
-}
-
-/// The sources of the cluster's state.
-pub(crate) struct ClusterGaugeUpdater {
-    own_addr: String,
-    metastore: Channel,
-    topology: watch::Receiver<SharedTopology>,
-}
-
-impl ClusterGaugeUpdater {
-    pub(crate) fn new(
-        own_addr: &str,
-        metastore: Channel,
-        topology: watch::Receiver<SharedTopology>,
-    ) -> ClusterGaugeUpdater {
-        ClusterGaugeUpdater { own_addr: own_addr.to_owned(), metastore, topology }
-    }
-
-    /// Keeps the gauges up to date until `stop`.
-    pub(crate) async fn publish(self, gauges: ClusterGauges, clock: Clock, stop: StopToken) {
-        loop {
-            let response =
-                clock.timeout(RESPONSE_TIMEOUT, fetch_status(self.metastore.clone())).await;
-            let cluster_status =
-                response.and_then(Result::ok).filter(|a| a.leader == self.own_addr);
-            let topology = self.topology.borrow().clone();
-            gauges.set(
-                cluster_status
-                    .map(|cluster_status| {
-                        ClusterGaugeValues::from_status(&topology, &cluster_status)
-                    })
-                    .as_ref(),
-            );
-            if stop.run_until_stopped(clock.sleep(POLL_INTERVAL)).await.is_none() {
-                return;
-            }
         }
     }
 }

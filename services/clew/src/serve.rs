@@ -25,7 +25,7 @@ use crate::access::{AccessControl, PortKind};
 use crate::http_client::{HttpFileFetcher, ReqwestClient};
 use crate::import::ImportService;
 use crate::log_repair::LOG_DIRECTORY;
-use crate::node_gauges::{ClusterGaugeUpdater, ClusterGauges, NodeGauges};
+use crate::node_gauges::{ClusterGauges, NodeGauges};
 use crate::protocol_ports::ProtocolListeners;
 use crate::serve_error::ServeError;
 use crate::status::ProcessStatus;
@@ -225,9 +225,9 @@ fn publish_cluster_metrics(
 ) {
     if config.runs(Role::Metastore) {
         let PublicServices { metastore, topology, .. } = started.clone();
-        let view = ClusterGaugeUpdater::new(config.advertised_addr(), metastore, topology);
+        let own_addr = config.advertised_addr().to_owned();
         let gauges = ClusterGauges::new(&deps.metrics);
-        stage.spawn(|stop| view.publish(gauges, deps.clock.clone(), stop));
+        stage.spawn(|stop| gauges.publish(own_addr, metastore, topology, deps.clock.clone(), stop));
     }
 }
 

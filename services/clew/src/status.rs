@@ -20,7 +20,7 @@ use clew_wiring::{Config, PublicServices, Surveyor, is_grpc};
 use tower::ServiceExt;
 
 use crate::import::ImportService;
-use crate::{grpc_errors, session};
+use crate::session;
 
 /// The state of a process. Cheap to clone.
 #[derive(Clone)]
@@ -273,10 +273,14 @@ async fn query(State(status): State<ProcessStatus>, request: Request) -> Respons
             .into_response();
     };
     let asks_grpc = is_grpc(request.headers());
-    match querier.clone().oneshot(request).await {
-        Ok(response) => grpc_errors::error_response(asks_grpc, response.map(Body::new)),
-        Err(never) => match never {},
+    let Ok(response) = querier.clone().oneshot(request).await;
+    // gRPC answers every request with status 200, and only its own clients read the headers that
+    // say what is wrong. Others would take the response for a success.
+    if !asks_grpc && is_grpc(response.headers()) {
+        let text = "this path is for gRPC: content type application/grpc\n";
+        return (StatusCode::UNSUPPORTED_MEDIA_TYPE, text).into_response();
     }
+    response.map(Body::new)
 }
 
 /// OTLP that was sent to this port.

@@ -14,7 +14,6 @@ use std::sync::Arc;
 use clew_bucket::Bucket;
 use clew_catalog::{CatalogView, ObjectKey, ObjectMeta, TenantBlock};
 use clew_model::{ErrorKind, TenantId};
-use clew_net::tls::MutualTlsConfig;
 use clew_runtime::Deps;
 use clew_wiring::Config;
 
@@ -22,7 +21,7 @@ pub use self::analyse::analyse;
 use self::listing::all_blocks;
 pub(crate) use self::quarantined::{QuarantineRow, lift_one, quarantined};
 pub(crate) use self::read::{BlockReadError, verify};
-use self::read::{object_error, open};
+use self::read::{BlockReader, object_error};
 use crate::cli::{BlockArgs, BlockCommand};
 use crate::metastore::{MetastoreArgs, MetastoreConnection, catalog};
 
@@ -35,16 +34,15 @@ pub async fn run(blocks: BlockArgs, sink: &mut dyn FnMut(&[u8])) -> Result<(), S
     let print = &mut |text: &str| sink(text.as_bytes());
     match command {
         BlockCommand::List { tenant, json } => {
-            let metastore = member.connect(MutualTlsConfig::default())?;
-            let view = fetch_view(&metastore, tenant.as_deref()).await?;
+            let view = fetch_view(&member.connect()?, tenant.as_deref()).await?;
             print(&if json { listing::json(&view) } else { listing::text(&view) });
         }
         BlockCommand::Show { object, options } => {
             let (bucket, object) = open_object(options, member, &object).await?;
             for block_meta in &object.tenants {
-                let block = open(&bucket, object.key, block_meta).await;
-                let block = block.map_err(|error| object_error(object.key, &error))?;
-                print(&format!("{:#}\n", listing::describe(&object, block_meta, &block)));
+                let reader = BlockReader::open(&bucket, object.key, block_meta).await;
+                let reader = reader.map_err(|error| object_error(object.key, &error))?;
+                print(&format!("{:#}\n", listing::describe(&object, block_meta, &reader.block)));
             }
         }
         BlockCommand::Verify { objects, options } => {
@@ -82,22 +80,16 @@ pub async fn run(blocks: BlockArgs, sink: &mut dyn FnMut(&[u8])) -> Result<(), S
                 return Err(format!("{damaged} blocks are damaged"));
             }
         }
-        BlockCommand::Parked { json } => {
-            let metastore = member.connect(MutualTlsConfig::default())?;
-            print(&parked::list(&metastore, json).await?);
-        }
+        BlockCommand::Parked { json } => print(&parked::list(&member.connect()?, json).await?),
         BlockCommand::Unpark { objects, .. } => {
-            let metastore = member.connect(MutualTlsConfig::default())?;
-            print(&parked::unpark(&metastore, objects).await?);
+            print(&parked::unpark(&member.connect()?, objects).await?)
         }
         BlockCommand::Quarantined { json } => {
-            let metastore = member.connect(MutualTlsConfig::default())?;
-            print(&quarantined::list(&metastore, json).await?);
+            print(&quarantined::list(&member.connect()?, json).await?)
         }
         BlockCommand::Lift { objects, tenant, .. } => {
             let tenant = tenant.as_deref().map(parse_tenant).transpose()?;
-            let metastore = member.connect(MutualTlsConfig::default())?;
-            print(&quarantined::lift(&metastore, &objects, tenant.as_ref()).await?);
+            print(&quarantined::lift(&member.connect()?, &objects, tenant.as_ref()).await?);
         }
         BlockCommand::Export { object, tenant, format, options } => {
             let (bucket, object) = open_object(options, member, &object).await?;
@@ -145,7 +137,7 @@ fn connect_from_settings(
     config: Config,
     member: MetastoreArgs,
 ) -> Result<(Bucket, MetastoreConnection), String> {
-    Ok((bucket(&config)?, member.connect(config.rpc.tls)?))
+    Ok((bucket(&config)?, member.connect_with(config.rpc.tls)?))
 }
 
 /// Opens the bucket of the settings without creating anything.

@@ -12,7 +12,6 @@ use clew_catalog::{
 use clew_model::ErrorKind;
 use clew_model::time::format_rfc3339;
 use clew_net::rpc::{Channel, MESSAGE_BYTES_MAX};
-use clew_net::tls::MutualTlsConfig;
 use clew_proto::metastore::v1::catalog_service_client::CatalogServiceClient;
 use clew_proto::metastore::v1::restore_request::Source;
 use clew_proto::metastore::v1::{BackupRequest, Rebuild, ReplicaReport, RestoreRequest};
@@ -31,7 +30,7 @@ const COPY_BYTES: u64 = 64 << 20;
 /// Runs `clew catalog`.
 pub async fn run(catalog: CatalogArgs, print: &mut dyn FnMut(&str)) -> Result<(), String> {
     let CatalogArgs { member, command } = catalog;
-    let MetastoreConnection { addr, channel } = member.connect(MutualTlsConfig::default())?;
+    let MetastoreConnection { addr, channel } = member.connect()?;
     let at = |error: ServiceError| format!("{addr}: {error}");
     match command {
         CatalogSubcommand::Backup => print(&back_up(channel).await.map_err(at)?),

@@ -6,7 +6,6 @@ use clew_catalog::{
 };
 use clew_model::ErrorKind;
 use clew_net::rpc::Channel;
-use clew_net::tls::MutualTlsConfig;
 use clew_proto::metastore::v1::TrustClockRequest;
 use clew_proto::metastore::v1::cluster_service_client::ClusterServiceClient;
 use clew_runtime::{Rng, ServiceError};
@@ -21,8 +20,7 @@ use crate::metastore::{MetastoreConnection, apply, node_id, set_state};
 
 /// Runs `clew cluster` and returns what to print.
 pub async fn run(cluster: ClusterArgs) -> Result<CommandOutput, String> {
-    let MetastoreConnection { addr, channel } =
-        cluster.member.connect(MutualTlsConfig::default())?;
+    let MetastoreConnection { addr, channel } = cluster.member.connect()?;
     let with_address = |error: ServiceError| format!("{addr}: {error}");
     let done = match cluster.command {
         ClusterCommand::Status { check, json } => {

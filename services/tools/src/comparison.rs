@@ -3,7 +3,6 @@
 use clew_api::params::TimeRangeParams;
 use clew_api::{ApiQuery, ComparisonQuery, PartialNotice, to_parameters};
 use clew_client::port::RequiredPort;
-use clew_runtime::Clock;
 use reqwest::Method;
 
 use crate::api_client::ApiClient;
@@ -13,8 +12,7 @@ use crate::terminal::{escape_lines, format_pretty_json};
 
 /// The window and the baseline.
 pub(crate) fn resolve_periods(args: &ComparisonArgs) -> Result<ComparisonQuery, QueryCommandError> {
-    let now = Clock::system().now_unix();
-    let range = args.range.resolve(now, QueryCommandError::Invalid)?.to_request();
+    let window = args.range.resolve()?;
     let baseline = TimeRangeParams {
         start: parse_time("baseline_start", args.baseline_start.as_deref())
             .map_err(QueryCommandError::Invalid)?,
@@ -22,7 +20,8 @@ pub(crate) fn resolve_periods(args: &ComparisonArgs) -> Result<ComparisonQuery, 
             .map_err(QueryCommandError::Invalid)?,
         since: None,
     };
-    let baseline = absolute_range(baseline.bounds(now));
+    let baseline = absolute_range(baseline.bounds(window.now));
+    let range = window.to_request();
     Ok(ComparisonQuery { range, baseline_start: baseline.start, baseline_end: baseline.end })
 }
 

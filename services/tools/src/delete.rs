@@ -3,30 +3,25 @@
 use std::collections::BTreeSet;
 
 use clew_api::deletions::{DeletionForm, DeletionList, DeletionResponse};
-use clew_api::params::{TimeExpr, TimeRangeParams};
 use clew_api::{Uint64, to_parameters};
 use clew_model::time::format_rfc3339;
 use clew_model::{TraceId, UnixNanos};
-use clew_runtime::Clock;
 use reqwest::Method;
 use reqwest::header::CONTENT_TYPE;
 
 use crate::api_client::{ApiClient, NO_PARAMETERS};
-use crate::cli::{ApiArgs, DeleteArgs};
+use crate::cli::{ApiArgs, DeleteArgs, absolute_range};
 use crate::errors::pluralize;
 use crate::query::QueryCommandError;
 use crate::terminal::{escape, print_note};
 
 const PATH: &str = "/api/deletions";
 
-/// The error from releases that ignore form bodies.
-const FORM_IGNORED: &str = "use a query (q) or trace IDs (traceID)";
-
 /// Runs `clew delete` and returns what to print.
 pub async fn run(delete: DeleteArgs) -> Result<String, QueryCommandError> {
     let DeleteArgs { api, trace_ids, query, scope, range, series, with_traces, dry_run, list } =
         delete;
-    let range = range.resolve(Clock::system().now_unix(), QueryCommandError::Invalid)?;
+    let range = range.resolve()?;
     if list {
         let client = ApiClient::new(&api)?;
         let list = client.fetch(client.request(Method::GET, PATH, NO_PARAMETERS)).await?;
@@ -43,8 +38,7 @@ pub async fn run(delete: DeleteArgs) -> Result<String, QueryCommandError> {
             print_note(&format!("the {name} of the time range is {}", format_rfc3339(time)));
         }
     }
-    let [start, end] = [range.bounds.start, range.bounds.end].map(|time| time.map(TimeExpr::At));
-    let range = TimeRangeParams { start, end, since: None };
+    let range = absolute_range(range.bounds);
     let response = post_deletion(
         &api,
         &DeletionForm::Traces { trace_ids, q: query, scope: scope.to_query(), range, dry_run },
@@ -84,18 +78,13 @@ async fn delete_series(
 }
 
 fn describe_traces(response: &DeletionResponse, dry_run: bool) -> String {
-    let traces = response.traces;
-    let plural = if traces == 1 { "" } else { "s" };
+    let traces = pluralize(response.traces, "trace");
     let mut text = match (dry_run, response.more) {
-        (true, true) => format!("would delete more than {traces} trace{plural}, among them:\n"),
-        (true, false) => format!("would delete {traces} trace{plural}:\n"),
-        (false, _) => format!("deleted {traces} trace{plural}:\n"),
+        (true, true) => format!("would delete more than {traces}, among them:\n"),
+        (true, false) => format!("would delete {traces}:\n"),
+        (false, _) => format!("deleted {traces}:\n"),
     };
-    for id in &response.trace_ids {
-        text.push_str("  ");
-        text.push_str(id);
-        text.push('\n');
-    }
+    text.extend(response.trace_ids.iter().map(|id| format!("  {id}\n")));
     text
 }
 
@@ -138,16 +127,11 @@ fn format_deletions(list: &DeletionList) -> String {
 
 /// Sends the parameters as a form, because proxies log URLs.
 async fn post_deletion(api: &ApiArgs, deletion: &DeletionForm) -> Result<DeletionResponse, String> {
-    let parameters = &to_parameters(deletion);
     let (client, mut encoded) = (ApiClient::new(api)?, api.server.parse()?);
-    encoded.query_pairs_mut().clear().extend_pairs(parameters);
+    encoded.query_pairs_mut().clear().extend_pairs(to_parameters(deletion));
     let request = client
         .request(Method::POST, PATH, NO_PARAMETERS)
         .header(CONTENT_TYPE, "application/x-www-form-urlencoded")
         .body(encoded.query().unwrap_or_default().to_owned());
-    let response = client.send(request).await?;
-    if response.status == 400 && response.text().contains(FORM_IGNORED) {
-        return client.fetch(client.request(Method::POST, PATH, parameters)).await;
-    }
-    client.decode(&response)
+    client.fetch(request).await
 }

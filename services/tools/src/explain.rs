@@ -3,7 +3,6 @@
 use clew_api::metrics::MetricsRangeResponse;
 use clew_api::search::SearchResponse;
 use clew_api::stats::{ExplainedQuery, ExplainedStep};
-use clew_runtime::Clock;
 use reqwest::Method;
 
 use crate::api_client::ApiClient;
@@ -28,7 +27,7 @@ const COLUMNS: [StepColumn; 9] = [
 
 /// Returns the plan and the steps as text.
 pub async fn run(args: ExplainArgs) -> Result<QueryReport, QueryCommandError> {
-    let range = args.range.resolve(Clock::system().now_unix(), QueryCommandError::Invalid)?;
+    let range = args.range.resolve()?;
     let client = ApiClient::new(&args.api)?;
     let query = to_traceql(&args.api, &args.query, &range.parameters()).await?;
     let mut parameters =

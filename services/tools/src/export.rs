@@ -10,7 +10,6 @@ use clew_client::credentials::SentCredentials;
 use clew_client::http::{causes, execute};
 use clew_client::port::RequiredPort;
 use clew_export::{ExportFormat, INCOMPLETE_MARKER};
-use clew_runtime::Clock;
 use indicatif::{HumanBytes, ProgressBar, ProgressStyle};
 use reqwest::{Method, Response};
 use serde_json::json;
@@ -35,8 +34,7 @@ pub async fn run(
     mut args: ExportArgs,
     out: &mut dyn FnMut(&[u8]),
 ) -> Result<(), QueryCommandError> {
-    let range =
-        args.range.resolve(Clock::system().now_unix(), QueryCommandError::Invalid)?.closed()?;
+    let range = args.range.resolve()?.closed()?;
     args.query = to_traceql(&args.api, &args.query, &range.parameters()).await?;
     let path = args.output.as_deref().filter(|path| *path != Path::new("-"));
     let format = choose_format(&args, path)?;

@@ -15,10 +15,7 @@ use std::sync::Arc;
 use clew_bucket::Bucket;
 use clew_catalog::{BackupKey, BucketMarker, EvidenceKey, ObjectKey, ObjectMeta, QuarantineBlock};
 use clew_model::ErrorKind;
-use clew_net::rpc::MESSAGE_BYTES_MAX;
 use clew_proto::metastore::v1::CheckRequest;
-use clew_proto::metastore::v1::compaction_service_client::CompactionServiceClient;
-use clew_runtime::ServiceError;
 use futures::TryStreamExt;
 
 use self::findings::{BrokenObject, FsckReport, ObjectDamage, QuarantineFinding};
@@ -26,7 +23,7 @@ use crate::blocks::{
     BlockReadError, all_objects, bucket_and_metastore, fetch_view, lift_one, quarantined, verify,
 };
 use crate::cli::FsckArgs;
-use crate::metastore::{MetastoreConnection, apply};
+use crate::metastore::MetastoreConnection;
 
 /// Number of objects in one request to the metastore.
 const CHECK_BATCH_SIZE: usize = 2_000;
@@ -224,18 +221,14 @@ async fn find_orphans(
     unknown: Vec<String>,
     report: &mut FsckReport,
 ) -> Result<(), String> {
-    let MetastoreConnection { addr, channel } = metastore;
-    let mut client =
-        CompactionServiceClient::new(channel.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX);
     // Ask at least once: the response also says whether the catalog is complete.
     let mut chunks: Vec<&[String]> = unknown.chunks(CHECK_BATCH_SIZE).collect();
     if chunks.is_empty() {
         chunks.push(&[]);
     }
     for chunk in chunks {
-        let response = client.check(CheckRequest { objects: chunk.to_vec() }).await;
-        let response =
-            response.map_err(|s| format!("{addr}: {}", ServiceError::from(s)))?.into_inner();
+        let response = metastore.compaction().check(CheckRequest { objects: chunk.to_vec() }).await;
+        let response = response.map_err(|status| metastore.with_address(status))?.into_inner();
         report.waiting += chunk.len() - response.dead.len();
         report.orphans.extend(response.dead);
         if !response.ahead.is_empty() {
@@ -253,7 +246,6 @@ async fn repair(
     report: &FsckReport,
     print: &mut dyn FnMut(&str),
 ) -> Result<(), String> {
-    let MetastoreConnection { addr, channel } = metastore;
     for name in &report.orphans {
         bucket.delete(name).await.map_err(|error| error.to_string())?;
     }
@@ -263,8 +255,7 @@ async fn repair(
         let blocks = objects.get(&key).map(|o| o.tenants.as_slice()).unwrap_or_default();
         for block in blocks.iter().filter(|block| tenant.is_none_or(|only| *only == block.tenant)) {
             let (object, tenant, reason) = (key, block.tenant.clone(), reason.to_owned());
-            let quarantine = QuarantineBlock { object, tenant, reason };
-            apply(channel, quarantine).await.map_err(|error| format!("{addr}: {error}"))?;
+            metastore.apply(QuarantineBlock { object, tenant, reason }).await?;
         }
     }
     let mut lifted = 0;

@@ -24,6 +24,7 @@ use serde_json::json;
 use crate::address::url;
 use crate::api_client::{client, describe_error, join_path, ui_link, with_credentials};
 use crate::cli::{ApiArgs, CallerArgs, ImportArgs};
+use crate::errors::pluralize;
 use crate::query::{QueryCommandError, ResultStatus};
 use crate::terminal::{escape, format_json, print_note};
 
@@ -331,12 +332,12 @@ fn print_summary(
     if summary.is_empty() {
         return Ok(());
     }
-    let count = |n: u64, noun| format!("{n} {noun}{}", if n == 1 { "" } else { "s" });
-    let (spans, traces) = (count(summary.spans, "span"), summary.trace_count());
+    let (spans, traces) = (pluralize(summary.spans, "span"), summary.trace_count());
     let more = if summary.has_uncounted_traces { "more than " } else { "" };
     let imported = [
-        (summary.spans > 0).then(|| format!("{spans} of {more}{}", count(traces as u64, "trace"))),
-        (summary.log_records > 0).then(|| count(summary.log_records, "log record")),
+        (summary.spans > 0)
+            .then(|| format!("{spans} of {more}{}", pluralize(traces as u64, "trace"))),
+        (summary.log_records > 0).then(|| pluralize(summary.log_records, "log record")),
     ];
     write!(out, "imported {}", Vec::from_iter(imported.into_iter().flatten()).join(" and "))?;
     if shift.0 != 0 {

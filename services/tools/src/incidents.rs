@@ -4,7 +4,6 @@ use clew_api::incidents::{IncidentReport, IncidentsQuery, IncidentsResponse};
 use clew_api::mutes::MuteReport;
 use clew_api::text::format_minutes;
 use clew_api::{ApiQuery as _, parse_variant, variant_name};
-use clew_runtime::Clock;
 use clew_status::table::format_table;
 use reqwest::Method;
 
@@ -41,7 +40,7 @@ pub async fn run(args: IncidentsArgs) -> Result<QueryReport, QueryCommandError> 
 }
 
 async fn list(args: IncidentsArgs) -> Result<QueryReport, QueryCommandError> {
-    let range = args.range.resolve(Clock::system().now_unix(), QueryCommandError::Invalid)?;
+    let range = args.range.resolve()?;
     let query = IncidentsQuery {
         range: range.to_request(),
         scope: args.scope.to_query(),

@@ -9,8 +9,9 @@ use clew_catalog::{CatalogRequest, NodeId, NodeState, SetNodeState};
 use clew_client::port::RequiredPort;
 use clew_cluster_client::{MetastoreClient, is_transient};
 use clew_model::ErrorKind;
-use clew_net::rpc::{Channel, Dialer};
+use clew_net::rpc::{Channel, Dialer, MESSAGE_BYTES_MAX};
 use clew_net::tls::{MutualTlsConfig, TlsMetrics};
+use clew_proto::metastore::v1::compaction_service_client::CompactionServiceClient;
 use clew_runtime::{Backoff, Clock, MetricsRegistry, ServiceError};
 use clew_wiring::is_grpc;
 use futures::FutureExt as _;
@@ -63,12 +64,37 @@ pub(crate) struct MetastoreConnection {
     pub(crate) channel: Channel,
 }
 
+impl MetastoreConnection {
+    /// A message for users about a failed call.
+    pub(crate) fn with_address(&self, error: impl Into<ServiceError>) -> String {
+        format!("{}: {}", self.addr, error.into())
+    }
+
+    /// Applies a command to the catalog.
+    pub(crate) async fn apply<R: CatalogRequest>(&self, request: R) -> Result<R::Response, String> {
+        apply(&self.channel, request).await.map_err(|error| self.with_address(error))
+    }
+
+    pub(crate) fn compaction(&self) -> CompactionServiceClient<Channel> {
+        CompactionServiceClient::new(self.channel.clone())
+            .max_decoding_message_size(MESSAGE_BYTES_MAX)
+    }
+}
+
 impl MetastoreArgs {
+    /// Connects as the command line says.
+    pub(crate) fn connect(self) -> Result<MetastoreConnection, String> {
+        self.connect_with(MutualTlsConfig::default())
+    }
+
     /// Connects. `settings` apply where the command line sets nothing.
     ///
     /// # Errors
     /// A message for users.
-    pub(crate) fn connect(self, settings: MutualTlsConfig) -> Result<MetastoreConnection, String> {
+    pub(crate) fn connect_with(
+        self,
+        settings: MutualTlsConfig,
+    ) -> Result<MetastoreConnection, String> {
         let MetastoreArgs { addr, ca_file, cert_file, key_file, server_name, allow_plaintext } =
             self;
         let tls = MutualTlsConfig {

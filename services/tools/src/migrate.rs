@@ -52,15 +52,15 @@ pub fn run(file: &Path) -> Result<MigratedConfig, String> {
 
 fn migrate(text: &str) -> Result<MigratedConfig, String> {
     let TempoConfig { tempo, found_in, chart_keys } = source::find(text)?;
-    let storage = bucket::migrate_bucket(&tempo);
-    let listeners = listen::listeners(&tempo);
     let mut leaves = leaves(&tempo);
-    let generator = generator::convert(&tempo, &leaves);
-    let processors = processors::convert(&tempo, &leaves);
-    let mut settings =
-        [storage.settings, listeners.settings, generator.settings, processors.settings].concat();
-    let precomputed =
-        [storage.outcomes, listeners.outcomes, generator.outcomes, processors.outcomes].concat();
+    let sections = [
+        bucket::migrate_bucket(&tempo),
+        listen::listeners(&tempo),
+        generator::convert(&tempo, &leaves),
+        processors::convert(&tempo, &leaves),
+    ];
+    let mut settings = Vec::from_iter(sections.iter().flat_map(|it| it.settings.clone()));
+    let precomputed = Vec::from_iter(sections.iter().flat_map(|it| it.outcomes.clone()));
     let mut entries = Vec::new();
     // Limits in `overrides` take precedence in Tempo, wherever they stand.
     leaves.sort_by_key(|(path, _)| path.starts_with("overrides."));
@@ -96,8 +96,7 @@ fn migrate(text: &str) -> Result<MigratedConfig, String> {
         entries.push(MigratedKey { path, outcome: KeyOutcome::Skipped(reason) });
     }
     let mut report = report(&entries, found_in.as_deref());
-    report.extend(listeners.note.map(|note| format!("\n{note}\n")));
-    report.extend(processors.note.map(|note| format!("\n{note}\n")));
+    report.extend(sections.into_iter().filter_map(|it| it.note).map(|note| format!("\n{note}\n")));
     Ok(MigratedConfig { yaml: render(&settings)?, report })
 }
 
@@ -280,8 +279,7 @@ no_such_thing: 1
 
     #[test]
     fn a_tempo_file_is_converted_and_every_key_is_reported() {
-        let migrated = migrate(TEMPO).unwrap();
-        let yaml: Value = serde_saphyr::from_str(&migrated.yaml).unwrap();
+        let (yaml, report) = converted(TEMPO);
         assert_eq!(yaml["multitenancy_enabled"], true);
         assert_eq!(yaml["http_addr"], "0.0.0.0:3100");
         assert_eq!(yaml["otlp_grpc_addr"], "0.0.0.0:14317");
@@ -289,17 +287,18 @@ no_such_thing: 1
         assert_eq!(yaml["bucket"]["url"], "s3://traces/prod/clew");
         assert_eq!(yaml["bucket"]["endpoint"], "http://minio:9000");
         assert_eq!(yaml["distributor"]["tenant_rate_bytes"], 1_000_000);
-        assert!(!migrated.yaml.contains("canary") && !migrated.report.contains("canary"));
         let tempo: Value = serde_saphyr::from_str(TEMPO).unwrap();
         for (path, _) in leaves(&tempo) {
-            assert!(migrated.report.contains(&path), "{path} is not in\n{}", migrated.report);
+            assert!(report.contains(&path), "{path} is not in\n{report}");
         }
-        assert!(migrated.report.contains("unknown  no_such_thing"), "{}", migrated.report);
-        assert!(migrated.report.contains("CLEW_BUCKET_SECRET_ACCESS_KEY"));
+        assert!(report.contains("unknown  no_such_thing"), "{report}");
+        assert!(report.contains("CLEW_BUCKET_SECRET_ACCESS_KEY"));
     }
 
-    fn converted(text: &str) -> (Value, String) {
+    /// The settings and the report. Secrets in `text` are spelled `canary`.
+    pub(super) fn converted(text: &str) -> (Value, String) {
         let MigratedConfig { yaml, report } = migrate(text).unwrap();
+        assert!(!yaml.contains("canary") && !report.contains("canary"), "{yaml}{report}");
         (serde_saphyr::from_str(&yaml).unwrap(), report)
     }
 

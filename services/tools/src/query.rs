@@ -10,7 +10,6 @@ mod text;
 pub mod trace;
 
 use clew_api::PartialNotice;
-use clew_runtime::Clock;
 use clew_traceql::ast::QueryBody;
 
 use self::client::QueryClient;
@@ -70,7 +69,7 @@ pub(crate) async fn to_traceql(
     text: &str,
     range: &[(String, String)],
 ) -> Result<String, QueryCommandError> {
-    QueryClient::new(api, Clock::system())?.translate(text, range).await
+    QueryClient::new(api)?.translate(text, range).await
 }
 
 /// The same for an option that selects spans.

@@ -6,7 +6,6 @@ use std::time::Duration;
 use clew_api::figure::format_percentage;
 use clew_api::sampling::{FORECAST_PATH, SamplingForecast, SamplingRules, TraceCounts};
 use clew_api::{PartialNotice, to_parameters};
-use clew_runtime::Clock;
 use clew_runtime::units::HumanDuration;
 use clew_status::table::format_rows;
 use indicatif::BinaryBytes;
@@ -56,7 +55,7 @@ async fn forecast(
     api: &ApiArgs,
     options: &TryRulesArgs,
 ) -> Result<Result<QueryReport, String>, QueryCommandError> {
-    let range = options.range.resolve(Clock::system().now_unix(), QueryCommandError::Invalid)?;
+    let range = options.range.resolve()?;
     let mut parameters = to_parameters(&range.to_request());
     parameters.extend(options.target.map(|it| ("target_percent".to_owned(), it.to_string())));
     let client = ApiClient::new(api)?;

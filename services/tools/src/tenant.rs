@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use clew_api::deletions::TenantDeletion;
 use clew_catalog::{SetTenant, SetTenantAlias, SetTenantLimits, TenantLimits, TenantSettings};
 use clew_model::TenantId;
-use clew_net::tls::MutualTlsConfig;
 use clew_runtime::Clock;
 use clew_status::tenants::{
     self, TenantUsage, format_table, format_usage, tenant_status, usage_list_json,
@@ -15,20 +14,18 @@ use serde_json::json;
 
 use crate::api_client::ApiClient;
 use crate::cli::{ApiArgs, CallerArgs, LimitArgs, TenantArgs, TenantCommand};
-use crate::metastore::{MetastoreConnection, apply};
+use crate::metastore::MetastoreConnection;
 
 /// Runs `clew tenant` and returns what to print.
 pub async fn run(tenant: TenantArgs) -> Result<String, String> {
     match tenant.command {
         TenantCommand::List { json, member } => {
-            let metastore = member.connect(MutualTlsConfig::default())?;
-            let usages = fetch_usage(&metastore, None).await?;
+            let usages = fetch_usage(&member.connect()?, None).await?;
             Ok(if json { usage_list_json(&usages) } else { format_table(&usages) })
         }
         TenantCommand::Show { name, json, member } => {
             let tenant = TenantId::parse(&name).map_err(|error| error.to_string())?;
-            let metastore = member.connect(MutualTlsConfig::default())?;
-            let usages = fetch_usage(&metastore, Some(&tenant)).await?;
+            let usages = fetch_usage(&member.connect()?, Some(&tenant)).await?;
             let usage = usages.get(&tenant);
             let usage = usage.ok_or_else(|| {
                 format!("tenant {tenant} has no blocks in the bucket and no settings of its own")
@@ -50,7 +47,7 @@ pub async fn run(tenant: TenantArgs) -> Result<String, String> {
         }
         TenantCommand::Set { name, retention, retention_bytes, member } => {
             let tenant = TenantId::parse(&name).map_err(|error| error.to_string())?;
-            let metastore = member.connect(MutualTlsConfig::default())?;
+            let metastore = member.connect()?;
             let mut settings = TenantSettings { age: retention, bytes: retention_bytes };
             // A limit on bytes must not bring back a shorter general retention.
             if settings != TenantSettings::default() {
@@ -58,27 +55,22 @@ pub async fn run(tenant: TenantArgs) -> Result<String, String> {
                 settings.age = settings.age.or(present.age);
                 settings.bytes = settings.bytes.or(present.bytes);
             }
-            let set = apply(&metastore.channel, SetTenant { tenant, settings }).await;
-            set.map_err(|error| format!("{}: {error}", metastore.addr))?;
+            metastore.apply(SetTenant { tenant, settings }).await?;
             Ok(String::new())
         }
         TenantCommand::Alias { name, member } => {
             let alias = TenantId::parse(&name).map_err(|error| error.to_string())?;
-            let MetastoreConnection { addr, channel } =
-                member.connect(MutualTlsConfig::default())?;
-            let set = apply(&channel, SetTenantAlias { alias, replaces: true }).await;
-            let alias = set.map_err(|error| format!("{addr}: {error}"))?;
+            let alias = member.connect()?.apply(SetTenantAlias { alias, replaces: true }).await?;
             Ok(format!("clients may now call the single tenant {alias}\n"))
         }
         TenantCommand::Limit { name, limits, member } => {
             let tenant = TenantId::parse(&name).map_err(|error| error.to_string())?;
-            let metastore = member.connect(MutualTlsConfig::default())?;
+            let metastore = member.connect()?;
             let limits = match limits.over(TenantLimits::default()) {
                 none if none == TenantLimits::default() => none,
                 _ => limits.over(fetch_tenant(&metastore, &tenant).await?.limits),
             };
-            let set = apply(&metastore.channel, SetTenantLimits { tenant, limits }).await;
-            set.map_err(|error| format!("{}: {error}", metastore.addr))?;
+            metastore.apply(SetTenantLimits { tenant, limits }).await?;
             Ok(String::new())
         }
     }

@@ -2,7 +2,6 @@
 
 use clew_api::figure::format_percentage;
 use clew_api::usage::{StoredUsage, SuggestedRule, UsageQuery, UsageResponse, UsageVolume};
-use clew_runtime::Clock;
 use clew_runtime::units::HumanDuration;
 use clew_status::table::format_rows;
 use indicatif::BinaryBytes;
@@ -27,10 +26,7 @@ struct UsageRow<'a> {
 /// Returns the usage as text, or as the server's JSON.
 pub async fn run(args: UsageArgs) -> Result<QueryReport, QueryCommandError> {
     let query = UsageQuery {
-        range: args
-            .range
-            .resolve(Clock::system().now_unix(), QueryCommandError::Invalid)?
-            .to_request(),
+        range: args.range.resolve()?.to_request(),
         scope: args.scope.to_query(),
         service: args.service.clone(),
         limit: Some(args.limit),

@@ -106,17 +106,21 @@ fn entry(number: u8, rights: &[Permission], tenant: &str, expires: Option<&str>)
     clew_wiring::access_file::format_entry(&entry).unwrap()
 }
 
+fn load(config: &Config) -> Result<AccessControl, ConfigError> {
+    let provider = Arc::new(MockProvider::default());
+    AccessControl::load(config, provider, WriteGate::default(), &Deps::system(1))
+}
+
+/// What is behind the guard.
+fn reached() -> Router {
+    Router::new().fallback(async || "reached")
+}
+
 fn access(file: &Path, more: impl FnOnce(&mut Config)) -> AccessControl {
     let mut config = Config { multitenancy_enabled: true, ..Config::default() };
     config.access.file = file.display().to_string();
     more(&mut config);
-    AccessControl::load(
-        &config,
-        Arc::new(MockProvider::default()),
-        WriteGate::default(),
-        &Deps::system(1),
-    )
-    .unwrap()
+    load(&config).unwrap()
 }
 
 /// The token with this number, as a header has it.
@@ -167,7 +171,6 @@ async fn every_route_enforces_its_permission() {
             entry(4, &[*wanted], "a", None),
         ];
         std::fs::write(&file, text.concat()).unwrap();
-        let reached = Router::new().fallback(async || "reached");
         let with_provider = |config: &mut Config| {
             let keys = keys.display().to_string();
             config.access.jwt = JwtConfig { keys, ..sign_on::settings() };
@@ -176,7 +179,7 @@ async fn every_route_enforces_its_permission() {
             *request.method_mut() = method.clone();
             async { request }
         });
-        let router = access(&file, with_provider).guard(*port, reached).layer(set_method);
+        let router = access(&file, with_provider).guard(*port, reached()).layer(set_method);
         let jwt = |rights: &[Permission], claim: &str, value: Value| {
             signer.token(json!({"clew_rights": rights, "clew_tenants": ["a"], claim: value}))
         };
@@ -209,10 +212,9 @@ async fn pages_need_credentials_but_readiness_does_not() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("access.yaml");
     std::fs::write(&file, entry(1, &[Permission::Write], "b", None)).unwrap();
-    let reached = Router::new().fallback(async || "reached");
-    let closed = access(&file, |_| ()).guard(PortKind::Api, reached.clone());
+    let closed = access(&file, |_| ()).guard(PortKind::Api, reached());
     let open = access(&file, |config| config.access.anonymous_status = true);
-    let open = open.guard(PortKind::Api, reached);
+    let open = open.guard(PortKind::Api, reached());
     for (router, path, anonymous, known) in [
         (&closed, "/ready", 200, 200),
         (&closed, "/", 401, 200),
@@ -235,7 +237,7 @@ async fn a_changed_file_is_reloaded_unless_invalid() {
     let file = dir.path().join("access.yaml");
     std::fs::write(&file, entry(1, &[Permission::Read], "a", None)).unwrap();
     let access = access(&file, |_| ());
-    let router = access.guard(PortKind::Api, Router::new().fallback(async || "reached"));
+    let router = access.guard(PortKind::Api, reached());
     let guard = access.0.as_ref();
     let both = async || {
         guard.file.as_ref().unwrap().reload();
@@ -260,13 +262,7 @@ async fn a_file_that_cannot_be_used_is_named() {
     let dir = tempfile::tempdir().unwrap();
     let mut config = Config::default();
     config.access.file = dir.path().join("none.yaml").display().to_string();
-    let loaded = AccessControl::load(
-        &config,
-        Arc::new(MockProvider::default()),
-        WriteGate::default(),
-        &Deps::system(1),
-    );
-    let error = loaded.err().unwrap().to_string();
+    let error = load(&config).err().unwrap().to_string();
     assert!(
         error.starts_with("config key access.file: ") && error.contains("none.yaml"),
         "{error}"
@@ -298,12 +294,11 @@ fn a_process_that_other_machines_can_reach_is_noticed() {
 async fn without_access_control_other_machines_need_the_admin_token_for_every_change() {
     let dir = tempfile::tempdir().unwrap();
     let config = Config { data_dir: dir.path().display().to_string(), ..Config::default() };
-    let provider = Arc::new(MockProvider::default());
-    let access = AccessControl::load(&config, provider, WriteGate::default(), &Deps::system(1));
-    let (access, admin) = (access.unwrap(), format!("Bearer {}", config.admin_token().unwrap()));
+    let (access, admin) =
+        (load(&config).unwrap(), format!("Bearer {}", config.admin_token().unwrap()));
     let mut changes = 0;
     for (port, path) in served_routes() {
-        let router = access.guard(port, Router::new().fallback(async || "reached"));
+        let router = access.guard(port, reached());
         let is_change = requirement(port, &Method::POST, &path).is_change();
         changes += usize::from(is_change);
         let expected = if is_change { 401 } else { 200 };

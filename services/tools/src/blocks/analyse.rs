@@ -9,7 +9,7 @@ use clew_model::Trace;
 use clew_rollup::AttributeOwner;
 
 use super::listing::all_blocks;
-use super::read::{BlockReadError, object_error, open, page};
+use super::read::{BlockReadError, BlockReader, object_error};
 use super::{bucket_and_metastore, fetch_view, parse_tenant};
 use crate::cli::AnalyseArgs;
 use crate::terminal::escape;
@@ -135,22 +135,17 @@ async fn add_block(
     object: ObjectKey,
     block_meta: &TenantBlock,
 ) -> Result<Block, BlockReadError> {
-    let block = open(bucket, object, block_meta).await?;
-    for key in block.key_costs() {
+    let reader = BlockReader::open(bucket, object, block_meta).await?;
+    for key in reader.block.key_costs() {
         let cost = costs.entry((key.scope, key.name)).or_default();
         cost.index_bytes += key.bytes;
         cost.rows += key.rows;
         cost.values += key.values;
     }
-    for (number, entry) in block.pages().entries().iter().enumerate() {
+    for (number, entry) in reader.block.pages().entries().iter().enumerate() {
         if let Some(weight) = sampler.weight(entry) {
-            add_page(
-                costs,
-                &page(bucket, object, block_meta, &block, number).await?,
-                entry,
-                weight,
-            );
+            add_page(costs, &reader.page(number).await?, entry, weight);
         }
     }
-    Ok(block)
+    Ok(reader.block)
 }

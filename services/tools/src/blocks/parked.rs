@@ -5,21 +5,14 @@ use std::fmt::Write as _;
 use clew_catalog::{ObjectKey, Unpark};
 use clew_model::UnixNanos;
 use clew_model::time::format_rfc3339;
-use clew_net::rpc::MESSAGE_BYTES_MAX;
-use clew_proto::metastore::v1::compaction_service_client::CompactionServiceClient;
 use clew_proto::metastore::v1::{ParkedObject, ParkedRequest};
-use clew_runtime::ServiceError;
 use serde_json::{Value, json};
 
-use crate::metastore::{MetastoreConnection, apply};
+use crate::metastore::MetastoreConnection;
 
 async fn parked(metastore: &MetastoreConnection) -> Result<Vec<ParkedObject>, String> {
-    let MetastoreConnection { addr, channel } = metastore;
-    let mut client =
-        CompactionServiceClient::new(channel.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX);
-    let response = client.parked(ParkedRequest {}).await;
-    let response = response.map_err(|status| format!("{addr}: {}", ServiceError::from(status)))?;
-    Ok(response.into_inner().objects)
+    let response = metastore.compaction().parked(ParkedRequest {}).await;
+    Ok(response.map_err(|status| metastore.with_address(status))?.into_inner().objects)
 }
 
 /// The parked objects, as text or JSON.
@@ -48,7 +41,6 @@ pub(super) async fn unpark(
     metastore: &MetastoreConnection,
     names: Vec<String>,
 ) -> Result<String, String> {
-    let MetastoreConnection { addr, channel } = metastore;
     let parked = parked(metastore).await?;
     let is_parked = |name: &String| parked.iter().any(|object| object.object == *name);
     if let Some(name) = names.iter().find(|name| !is_parked(name)) {
@@ -59,12 +51,6 @@ pub(super) async fn unpark(
     let objects = selected.map(|object| ObjectKey::parse(&object.object));
     let objects: Vec<ObjectKey> =
         objects.collect::<Result<_, _>>().map_err(|error| error.to_string())?;
-    let count = match objects.is_empty() {
-        true => 0,
-        false => {
-            let done = apply(channel, Unpark { objects }).await;
-            done.map_err(|error| format!("{addr}: {error}"))?
-        }
-    };
+    let count = if objects.is_empty() { 0 } else { metastore.apply(Unpark { objects }).await? };
     Ok(format!("{count} objects unparked\n"))
 }

@@ -5,13 +5,10 @@ use std::fmt::Write as _;
 use clew_catalog::{LiftQuarantine, LiftQuarantineOutcome, ObjectKey, ObjectMeta, TenantBlock};
 use clew_model::time::format_rfc3339;
 use clew_model::{TenantId, UnixNanos};
-use clew_net::rpc::MESSAGE_BYTES_MAX;
-use clew_proto::metastore::v1::compaction_service_client::CompactionServiceClient;
 use clew_proto::metastore::v1::{QuarantinedBlock, QuarantinedRequest};
-use clew_runtime::ServiceError;
 use serde_json::{Value, json};
 
-use crate::metastore::{MetastoreConnection, apply};
+use crate::metastore::MetastoreConnection;
 
 /// A quarantined block.
 #[derive(Debug, Clone)]
@@ -30,13 +27,10 @@ pub(crate) struct QuarantineRow {
 pub(crate) async fn quarantined(
     metastore: &MetastoreConnection,
 ) -> Result<Vec<QuarantineRow>, String> {
-    let MetastoreConnection { addr, channel } = metastore;
-    let mut client =
-        CompactionServiceClient::new(channel.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX);
-    let response = client.quarantined(QuarantinedRequest {}).await;
-    let response = response.map_err(|status| format!("{addr}: {}", ServiceError::from(status)))?;
-    let blocks = response.into_inner().blocks.into_iter();
-    blocks.map(|block| decode_row(block).map_err(|error| format!("{addr}: {error}"))).collect()
+    let response = metastore.compaction().quarantined(QuarantinedRequest {}).await;
+    let blocks = response.map_err(|status| metastore.with_address(status))?.into_inner().blocks;
+    let rows: Result<_, String> = blocks.into_iter().map(decode_row).collect();
+    rows.map_err(|error| format!("{}: {error}", metastore.addr))
 }
 
 fn decode_row(block: QuarantinedBlock) -> Result<QuarantineRow, String> {
@@ -111,9 +105,6 @@ pub(crate) async fn lift_one(
     metastore: &MetastoreConnection,
     row: &QuarantineRow,
 ) -> Result<bool, String> {
-    let MetastoreConnection { addr, channel } = metastore;
     let (object, tenant) = (row.object, row.block.tenant.clone());
-    let outcome = apply(channel, LiftQuarantine { object, tenant }).await;
-    let outcome = outcome.map_err(|error| format!("{addr}: {error}"))?;
-    Ok(outcome == LiftQuarantineOutcome::Lifted)
+    Ok(metastore.apply(LiftQuarantine { object, tenant }).await? == LiftQuarantineOutcome::Lifted)
 }

@@ -53,31 +53,58 @@ impl BlockReadError {
     }
 }
 
-/// Opens a block and checks that it is the one in the catalog.
-pub(crate) async fn open(
-    bucket: &Bucket,
+/// An open block in the bucket.
+pub(super) struct BlockReader<'a> {
+    bucket: &'a Bucket,
     key: ObjectKey,
-    block_meta: &TenantBlock,
-) -> Result<Block, BlockReadError> {
-    let end = block_meta.offset.saturating_add(block_meta.length);
-    let mut tail_length = u64::from(block_meta.tail_length).min(block_meta.length);
-    loop {
-        let tail = bucket.get_range(&key.to_string(), end - tail_length..end).await?;
-        match Block::open(&tail) {
-            // The catalog may underestimate the size of the footer, but never that of the block.
-            Err(BlockError::TailTooShort { needed }) if needed > block_meta.length => {
-                let (section, reason) = ("footer", "it is part of a longer block");
-                return Err(BlockError::Corrupt { section, reason }.into());
-            }
-            Err(BlockError::TailTooShort { needed }) if needed > tail_length => {
-                tail_length = needed;
-            }
-            opened => {
-                let block = opened?;
-                block_identity(key, block_meta).check(block.footer())?;
-                return Ok(block);
+    block_meta: &'a TenantBlock,
+    pub(super) block: Block,
+}
+
+impl<'a> BlockReader<'a> {
+    /// Opens a block and checks that it is the one in the catalog.
+    pub(super) async fn open(
+        bucket: &'a Bucket,
+        key: ObjectKey,
+        block_meta: &'a TenantBlock,
+    ) -> Result<Self, BlockReadError> {
+        let end = block_meta.offset.saturating_add(block_meta.length);
+        let mut tail_length = u64::from(block_meta.tail_length).min(block_meta.length);
+        loop {
+            let tail = bucket.get_range(&key.to_string(), end - tail_length..end).await?;
+            match Block::open(&tail) {
+                // The catalog may underestimate the size of the footer, but not that of the block.
+                Err(BlockError::TailTooShort { needed }) if needed > block_meta.length => {
+                    let (section, reason) = ("footer", "it is part of a longer block");
+                    return Err(BlockError::Corrupt { section, reason }.into());
+                }
+                Err(BlockError::TailTooShort { needed }) if needed > tail_length => {
+                    tail_length = needed;
+                }
+                opened => {
+                    let block = opened?;
+                    block_identity(key, block_meta).check(block.footer())?;
+                    return Ok(BlockReader { bucket, key, block_meta, block });
+                }
             }
         }
+    }
+
+    pub(super) fn page_numbers(&self) -> Range<usize> {
+        0..self.block.pages().entries().len()
+    }
+
+    /// The traces of a page.
+    pub(super) async fn page(&self, number: usize) -> Result<Vec<Trace>, BlockReadError> {
+        let BlockReader { bucket, key, block_meta, block } = self;
+        let Some(entry) = block.pages().entries().get(number) else { return Ok(Vec::new()) };
+        let ranges =
+            [object_range(block_meta, &entry.bytes), object_range(block_meta, &entry.columns)];
+        let read = bucket.get_ranges(&key.to_string(), &ranges).await?;
+        let [packed, columns] = read.as_slice() else {
+            return Err(missing_section_error("page").into());
+        };
+        Ok(block.page(number, packed, columns)?.all_traces(block.records())?)
     }
 }
 
@@ -105,25 +132,27 @@ async fn verify_once(
     key: ObjectKey,
     block_meta: &TenantBlock,
 ) -> Result<(), BlockReadError> {
-    let block = open(bucket, key, block_meta).await?;
+    let reader = BlockReader::open(bucket, key, block_meta).await?;
     let mut spans = 0;
-    for number in 0..block.pages().entries().len() {
-        let traces = page(bucket, key, block_meta, &block, number).await?;
+    for number in reader.page_numbers() {
+        let traces = reader.page(number).await?;
         spans += traces.iter().map(|trace| trace.spans.len() as u64).sum::<u64>();
     }
     if spans != block_meta.spans {
         return Err(BlockReadError::Spans { found: spans, stated: block_meta.spans });
     }
+    let block = &reader.block;
     let ranges = block.search_ranges()?;
     let selected = [
-        object_range(block_meta, &ranges.traces),
-        object_range(block_meta, &ranges.dictionary),
-        object_range(block_meta, &ranges.postings),
-        object_range(block_meta, &ranges.locator),
-        object_range(block_meta, &ranges.numbers),
-        object_range(block_meta, &ranges.columns),
-        object_range(block_meta, &ranges.links),
+        ranges.traces,
+        ranges.dictionary,
+        ranges.postings,
+        ranges.locator,
+        ranges.numbers,
+        ranges.columns,
+        ranges.links,
     ];
+    let selected = selected.map(|range| object_range(block_meta, &range));
     let read = bucket.get_ranges(&key.to_string(), &selected).await?;
     let [traces, dictionary, postings, locator, numbers, columns, links] =
         <[Bytes; 7]>::try_from(read).map_err(|_| missing_section_error("index"))?;
@@ -132,30 +161,12 @@ async fn verify_once(
     block.search(&sections)?;
     for kind in OPTIONAL_SECTIONS {
         if let Ok(range) = block.footer().section_range(kind) {
-            block.verify_section(
-                kind,
-                &bucket.get_range(&key.to_string(), object_range(block_meta, &range)).await?,
-            )?;
+            let bytes =
+                bucket.get_range(&key.to_string(), object_range(block_meta, &range)).await?;
+            block.verify_section(kind, &bytes)?;
         }
     }
     Ok(())
-}
-
-/// The traces of a page.
-pub(super) async fn page(
-    bucket: &Bucket,
-    key: ObjectKey,
-    block_meta: &TenantBlock,
-    block: &Block,
-    number: usize,
-) -> Result<Vec<Trace>, BlockReadError> {
-    let Some(entry) = block.pages().entries().get(number) else { return Ok(Vec::new()) };
-    let ranges = [object_range(block_meta, &entry.bytes), object_range(block_meta, &entry.columns)];
-    let read = bucket.get_ranges(&key.to_string(), &ranges).await?;
-    let [packed, columns] = read.as_slice() else {
-        return Err(missing_section_error("page").into());
-    };
-    Ok(block.page(number, packed, columns)?.all_traces(block.records())?)
 }
 
 /// The carriers of a block's log records, by trace.
@@ -166,9 +177,9 @@ pub(super) async fn log_records(
 ) -> Result<BTreeMap<TraceId, Trace>, BlockReadError> {
     let mut records = BTreeMap::new();
     let Some(logs) = block_meta.log_block() else { return Ok(records) };
-    let block = open(bucket, key, &logs).await?;
-    for number in 0..block.pages().entries().len() {
-        for Trace { id, spans } in page(bucket, key, &logs, &block, number).await? {
+    let reader = BlockReader::open(bucket, key, &logs).await?;
+    for number in reader.page_numbers() {
+        for Trace { id, spans } in reader.page(number).await? {
             records.entry(id).or_insert(Trace { id, spans: Vec::new() }).spans.extend(spans);
         }
     }

@@ -14,7 +14,7 @@ use clew_runtime::units::HumanDuration;
 use clew_sampling::{SamplingRuleSet, TenantSamplingRules, TopSpan};
 
 use super::analyse::ratio;
-use super::read::{log_records, open, page};
+use super::read::{BlockReader, log_records};
 use super::{all_blocks, connect_from_settings, fetch_view, object_error, parse_tenant};
 use crate::cli::{SamplingArgs, SamplingCommand, TryRulesArgs};
 use crate::metastore::MetastoreConnection;
@@ -99,17 +99,16 @@ pub(crate) async fn run(sampling: SamplingArgs) -> Result<String, String> {
         if report.all.spans >= spans_max || only.is_some_and(|id| !block_meta.may_hold(&id)) {
             continue;
         }
-        let opened = open(&bucket, object.key, block_meta).await;
-        let block = opened.map_err(|error| object_error(object.key, &error))?;
+        let at_object = |error| object_error(object.key, &error);
+        let reader = BlockReader::open(&bucket, object.key, block_meta).await.map_err(at_object)?;
         let pages = match &only {
-            Some(id) if !block.filter().contains(id) => 0..0,
-            Some(id) => block.pages().pages_for_trace(id),
-            None => 0..block.pages().entries().len(),
+            Some(id) if !reader.block.filter().contains(id) => 0..0,
+            Some(id) => reader.block.pages().pages_for_trace(id),
+            None => reader.page_numbers(),
         };
         let mut logs = BTreeMap::new();
         if rules.reads_events() && !pages.is_empty() {
-            let read = log_records(&bucket, object.key, block_meta).await;
-            logs = read.map_err(|error| object_error(object.key, &error))?;
+            logs = log_records(&bucket, object.key, block_meta).await.map_err(at_object)?;
         }
         let with_logs = |mut trace: Trace| {
             if let Some(carriers) = logs.get(&trace.id) {
@@ -119,8 +118,7 @@ pub(crate) async fn run(sampling: SamplingArgs) -> Result<String, String> {
         };
         let mut last: Option<Trace> = None;
         for number in pages {
-            let traces = page(&bucket, object.key, block_meta, &block, number).await;
-            for trace in traces.map_err(|error| object_error(object.key, &error))? {
+            for trace in reader.page(number).await.map_err(at_object)? {
                 match (&only, &mut last) {
                     (Some(id), _) if trace.id == *id => found.push(with_logs(trace)),
                     (Some(_), _) => {}

@@ -8,6 +8,7 @@ use clew_api::params::{
 };
 use clew_api::to_parameters;
 use clew_model::{TimeRange, UnixNanos};
+use clew_runtime::Clock;
 
 use crate::query::QueryCommandError;
 
@@ -34,18 +35,16 @@ impl TimeRangeArgs {
         self.since.is_some() || self.start.is_some() || self.end.is_some()
     }
 
-    /// The range at `now`. Commands differ in their exit code for a wrong value, so `refuse` makes
-    /// that error.
-    pub(crate) fn resolve(
-        &self,
-        now: UnixNanos,
-        refuse: fn(String) -> QueryCommandError,
-    ) -> Result<CommandRange, QueryCommandError> {
+    /// The range at the current time.
+    pub(crate) fn resolve(&self) -> Result<CommandRange, QueryCommandError> {
         if self.since.is_some() && self.start.is_some() && self.end.is_some() {
             let message = "use at most two of --since, --start and --end";
             return Err(QueryCommandError::Invalid(message.to_owned()));
         }
-        self.parse().and_then(|given| CommandRange::new(given, now)).map_err(refuse)
+        let now = Clock::system().now_unix();
+        self.parse()
+            .and_then(|given| CommandRange::new(given, now))
+            .map_err(QueryCommandError::Invalid)
     }
 
     fn parse(&self) -> Result<TimeRangeParams, String> {
@@ -75,7 +74,7 @@ pub(crate) fn parse_time(name: &str, text: Option<&str>) -> Result<Option<TimeEx
 pub(crate) struct CommandRange {
     given: TimeRangeParams,
     pub(crate) bounds: TimeBounds,
-    now: UnixNanos,
+    pub(crate) now: UnixNanos,
 }
 
 impl CommandRange {

@@ -3,19 +3,12 @@
 use clew_config::yaml;
 use serde_json::{Value, json};
 
-use super::outcome::KeyOutcome;
-
-/// The bucket's settings, and what became of the keys that they were made from.
-#[derive(Default)]
-pub(super) struct MigratedBucket {
-    pub(super) settings: Vec<(String, Value)>,
-    pub(super) outcomes: Vec<(String, KeyOutcome)>,
-}
+use super::outcome::{KeyOutcome, MigratedSection};
 
 const TRACE: &str = "storage.trace";
 const OTHER_LAYOUT: &str = "below a prefix of its own, since Clew's objects differ from Tempo's";
 
-impl MigratedBucket {
+impl MigratedSection {
     fn set(&mut self, key: &str, value: impl Into<Value>) {
         self.settings.push((key.to_owned(), value.into()));
     }
@@ -35,9 +28,9 @@ impl MigratedBucket {
 }
 
 /// Converts `storage.trace`.
-pub(super) fn migrate_bucket(tempo: &Value) -> MigratedBucket {
+pub(super) fn migrate_bucket(tempo: &Value) -> MigratedSection {
     let trace = &tempo["storage"]["trace"];
-    let mut migrated = MigratedBucket::default();
+    let mut migrated = MigratedSection::default();
     match trace["backend"].as_str().map(str::to_lowercase).as_deref() {
         Some("s3") => migrate_s3(&trace["s3"], &mut migrated),
         Some("gcs") => migrate_gcs(&trace["gcs"], &mut migrated),
@@ -68,7 +61,7 @@ fn migrate_url(
     provider: &str,
     scheme: &str,
     bucket: &str,
-    migrated: &mut MigratedBucket,
+    migrated: &mut MigratedSection,
 ) {
     let Some(name) = string_field(from, bucket) else { return };
     let prefix =
@@ -88,7 +81,7 @@ fn region_from_endpoint(endpoint: &str) -> Option<&str> {
     (region.contains('-') && !region.contains('.') && !region.contains("fips")).then_some(region)
 }
 
-fn migrate_s3(from: &Value, migrated: &mut MigratedBucket) {
+fn migrate_s3(from: &Value, migrated: &mut MigratedSection) {
     migrate_url(from, "s3", "s3", "bucket", migrated);
     let endpoint = string_field(from, "endpoint").unwrap_or_default();
     let named = region_from_endpoint(endpoint);
@@ -118,7 +111,7 @@ fn migrate_s3(from: &Value, migrated: &mut MigratedBucket) {
     migrated.record_secret("s3.session_token", "CLEW_BUCKET_SESSION_TOKEN");
 }
 
-fn migrate_encryption(sse: &Value, migrated: &mut MigratedBucket) {
+fn migrate_encryption(sse: &Value, migrated: &mut MigratedSection) {
     let kind = match string_field(sse, "type") {
         Some("SSE-S3") => "s3",
         Some("SSE-KMS") => "kms",
@@ -138,7 +131,7 @@ fn migrate_encryption(sse: &Value, migrated: &mut MigratedBucket) {
     migrated.record_skipped("s3.sse.kms_encryption_context", "Clew has no such setting");
 }
 
-fn migrate_gcs(from: &Value, migrated: &mut MigratedBucket) {
+fn migrate_gcs(from: &Value, migrated: &mut MigratedSection) {
     migrate_url(from, "gcs", "gs", "bucket_name", migrated);
     let endpoint = string_field(from, "endpoint").unwrap_or_default();
     let (scheme, rest) = endpoint.split_once("://").unwrap_or(("https", endpoint));
@@ -158,7 +151,7 @@ fn migrate_gcs(from: &Value, migrated: &mut MigratedBucket) {
     );
 }
 
-fn migrate_azure(from: &Value, migrated: &mut MigratedBucket) {
+fn migrate_azure(from: &Value, migrated: &mut MigratedSection) {
     migrate_url(from, "azure", "az", "container_name", migrated);
     if let Some(account) = string_field(from, "storage_account_name") {
         migrated.set("bucket.account_name", account);

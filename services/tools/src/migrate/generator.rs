@@ -3,7 +3,7 @@
 use clew_config::{hide_password, yaml};
 use serde_json::{Value, json};
 
-use super::outcome::KeyOutcome;
+use super::outcome::{KeyOutcome, MigratedSection};
 
 const URL: &str = "querier.remote_write.url";
 const HEADERS: &str = "querier.remote_write.headers";
@@ -32,16 +32,9 @@ const SECRET_WORDS: [&str; 12] = [
     "token",
 ];
 
-/// The settings of remote write, and what became of the keys that they were made from.
-#[derive(Default)]
-pub(super) struct MigratedRemoteWrite {
-    pub(super) settings: Vec<(String, Value)>,
-    pub(super) outcomes: Vec<(String, KeyOutcome)>,
-}
-
 /// Converts the keys among `leaves` that belong to remote write.
-pub(super) fn convert(tempo: &Value, leaves: &[(String, Value)]) -> MigratedRemoteWrite {
-    let mut converted = MigratedRemoteWrite::default();
+pub(super) fn convert(tempo: &Value, leaves: &[(String, Value)]) -> MigratedSection {
+    let mut converted = MigratedSection::default();
     let has_receivers = tempo["metrics_generator"]["storage"]["remote_write"][0].is_object();
     for (path, value) in leaves {
         let entry = MAPS.iter().find_map(|(map, key)| Some((*key, path.strip_prefix(map)?)));
@@ -62,7 +55,7 @@ pub(super) fn convert(tempo: &Value, leaves: &[(String, Value)]) -> MigratedRemo
     converted
 }
 
-impl MigratedRemoteWrite {
+impl MigratedSection {
     /// Adds an entry to the map `key`, and returns its own key or why it was not added.
     fn add_entry(&mut self, key: &str, name: &str, value: &Value) -> Result<String, String> {
         let text = value.as_str().unwrap_or_default();
@@ -132,8 +125,8 @@ impl MigratedRemoteWrite {
 
 #[cfg(test)]
 mod tests {
-    use super::super::{MigratedConfig, migrate};
     use super::*;
+    use crate::migrate::tests::converted;
 
     const GENERATOR: &str = "
 metrics_generator:
@@ -149,12 +142,6 @@ metrics_generator:
       - url: http://other/api/v1/write
 overrides: {defaults: {metrics_generator: {remote_write_headers: {X-Team: shop}}}}
 ";
-
-    fn converted(text: &str) -> (Value, String) {
-        let MigratedConfig { yaml, report } = migrate(text).unwrap();
-        assert!(!yaml.contains("canary") && !report.contains("canary"), "{yaml}{report}");
-        (serde_saphyr::from_str(&yaml).unwrap(), report)
-    }
 
     #[test]
     fn remote_write_is_carried_over_without_its_secrets() {

@@ -4,7 +4,7 @@ use std::net::IpAddr;
 
 use serde_json::Value;
 
-use super::outcome::KeyOutcome;
+use super::outcome::{KeyOutcome, MigratedSection};
 
 const INTERNAL: &str =
     "the internal port: unless Tempo names an address, only this machine can reach it";
@@ -29,17 +29,14 @@ const OPTIONAL_RECEIVERS: [(&str, &str, &str); 5] = [
     ("zipkin", "zipkin.enabled", "zipkin.addr"),
 ];
 
-/// The settings for addresses, and what became of the keys that they were made from.
-#[derive(Default)]
-pub(super) struct MigratedListeners {
-    pub(super) settings: Vec<(String, Value)>,
-    pub(super) outcomes: Vec<(String, KeyOutcome)>,
-    /// Explains a setting that no key has become.
-    pub(super) note: Option<&'static str>,
-}
-
-impl MigratedListeners {
-    fn add(&mut self, paths: &[String], key: &str, addr: Result<String, String>, note: &str) {
+impl MigratedSection {
+    fn add_address(
+        &mut self,
+        paths: &[String],
+        key: &str,
+        addr: Result<String, String>,
+        note: &str,
+    ) {
         let outcome = match addr {
             Ok(addr) => {
                 self.settings.push((key.to_owned(), addr.into()));
@@ -51,8 +48,8 @@ impl MigratedListeners {
     }
 }
 
-pub(super) fn listeners(tempo: &Value) -> MigratedListeners {
-    let mut found = MigratedListeners::default();
+pub(super) fn listeners(tempo: &Value) -> MigratedSection {
+    let mut found = MigratedSection::default();
     for (kind, default_port, key, note) in SERVERS {
         let names = ["port", "address"].map(|part| format!("{kind}_listen_{part}"));
         let [port, host] = names.each_ref().map(|name| tempo["server"][name].as_str());
@@ -66,25 +63,25 @@ pub(super) fn listeners(tempo: &Value) -> MigratedListeners {
             Ok(port) if port > 0 => Ok(format!("{host}:{port}")),
             _ => Err("invalid port".to_owned()),
         };
-        found.add(&names.map(|name| format!("server.{name}")), key, addr, note);
+        found.add_address(&names.map(|name| format!("server.{name}")), key, addr, note);
     }
     let receivers = &tempo["distributor"]["receivers"]["otlp"]["protocols"];
     for (protocol, key) in RECEIVERS {
         let Some(endpoint) = receivers[protocol]["endpoint"].as_str() else { continue };
         let path = format!("distributor.receivers.otlp.protocols.{protocol}.endpoint");
         let (addr, note) = convert_endpoint(endpoint);
-        found.add(&[path], key, addr, note);
+        found.add_address(&[path], key, addr, note);
     }
     add_optional_receivers(tempo, &mut found);
     let host = listen_host(tempo["server"]["http_listen_address"].as_str().unwrap_or_default());
     if matches!(host, "0.0.0.0" | "::" | "[::]") {
         found.settings.push(("listen_host".to_owned(), "0.0.0.0".into()));
-        found.note = Some(LISTEN_HOST);
+        found.note = Some(LISTEN_HOST.to_owned());
     }
     found
 }
 
-fn add_optional_receivers(tempo: &Value, found: &mut MigratedListeners) {
+fn add_optional_receivers(tempo: &Value, found: &mut MigratedSection) {
     for (name, switch, addr_key) in OPTIONAL_RECEIVERS {
         let path = format!("distributor.receivers.{name}");
         // In Tempo, a key without a value also opens a receiver.

@@ -4,7 +4,7 @@ use clew_config::yaml;
 use clew_wiring::SpanMetricsConfig;
 use serde_json::Value;
 
-use super::outcome::KeyOutcome;
+use super::outcome::{KeyOutcome, MigratedSection};
 
 const DIMENSIONS: &str = "span_metrics.dimensions";
 const PREFER_PEER_ADDRESS: &str = "span_metrics.prefer_peer_address";
@@ -16,18 +16,9 @@ const PROCESSORS: [(&str, &str); 2] = [
     ("service_graphs", "span_metrics.service_graph_histogram_buckets"),
 ];
 
-/// The section `span_metrics`, and what became of the keys that it was made from.
-#[derive(Default)]
-pub(super) struct MigratedSpanMetrics {
-    pub(super) settings: Vec<(String, Value)>,
-    pub(super) outcomes: Vec<(String, KeyOutcome)>,
-    /// Explains a setting that was not made from a key.
-    pub(super) note: Option<String>,
-}
-
 /// Converts the keys among `leaves` that configure a processor.
-pub(super) fn convert(tempo: &Value, leaves: &[(String, Value)]) -> MigratedSpanMetrics {
-    let mut converted = MigratedSpanMetrics::default();
+pub(super) fn convert(tempo: &Value, leaves: &[(String, Value)]) -> MigratedSection {
+    let mut converted = MigratedSection::default();
     let mut dimensions = Vec::new();
     for (processor, buckets_key) in PROCESSORS {
         if let Some((path, attributes)) = converted.effective(leaves, processor, "dimensions") {
@@ -65,7 +56,7 @@ fn paths_by_precedence(processor: &str, option: &str) -> [String; 3] {
     ]
 }
 
-impl MigratedSpanMetrics {
+impl MigratedSection {
     /// Clew has one attribute for all counts, so that of span metrics wins.
     fn add_multiplier_key(&mut self, leaves: &[(String, Value)]) {
         let paths = PROCESSORS.map(|(name, _)| paths_by_precedence(name, "span_multiplier_key"));
@@ -154,17 +145,12 @@ fn add_dimensions(dimensions: &mut Vec<String>, attributes: &[Value]) -> KeyOutc
 mod tests {
     use serde_json::json;
 
-    use super::super::{MigratedConfig, migrate};
     use super::*;
-
-    fn converted(text: &str) -> (Value, String) {
-        let MigratedConfig { yaml, report } = migrate(text).unwrap();
-        (serde_saphyr::from_str::<Value>(&yaml).unwrap()["span_metrics"].take(), report)
-    }
+    use crate::migrate::tests::converted;
 
     #[test]
     fn dimensions_are_joined_and_overrides_take_precedence() {
-        let (section, report) = converted(
+        let (yaml, report) = converted(
             "
 metrics_generator:
   processor:
@@ -182,7 +168,7 @@ overrides:
             "dimensions": ["http.route", "region", "tier"], "prefer_peer_address": true,
             "histogram_buckets": [0.1, 1, 60], "service_graph_histogram_buckets": [0.5, 30],
         });
-        assert_eq!(section, expected, "{report}");
+        assert_eq!(yaml["span_metrics"], expected, "{report}");
         for part in ["dimensions takes precedence", "left out span.kind", PREFER_PEER_ADDRESS] {
             assert!(report.contains(part), "{part}\n{report}");
         }
@@ -190,11 +176,14 @@ overrides:
 
     #[test]
     fn flat_overrides_are_read_and_invalid_buckets_are_reported() {
-        let (section, report) = converted(
+        let (yaml, report) = converted(
             "overrides:\n  metrics_generator_processor_span_metrics_dimensions: [region]\n  \
              metrics_generator_processor_span_metrics_histogram_buckets: [-1]\n",
         );
-        assert_eq!(section, json!({"dimensions": ["region"], "prefer_peer_address": true}));
+        assert_eq!(
+            yaml["span_metrics"],
+            json!({"dimensions": ["region"], "prefer_peer_address": true})
+        );
         assert!(report.contains("invalid bound"), "{report}");
     }
 
@@ -202,14 +191,13 @@ overrides:
     fn the_multiplier_key_becomes_the_weight_attribute() {
         let text = "metrics_generator: {processor: {span_metrics: {span_multiplier_key: X-SampleRatio}, \
                     service_graphs: {span_multiplier_key: other}}}";
-        let MigratedConfig { yaml, report } = migrate(text).unwrap();
-        let yaml: Value = serde_saphyr::from_str(&yaml).unwrap();
+        let (yaml, report) = converted(text);
         assert_eq!(yaml["querier"]["query"]["weight_attribute"], "X-SampleRatio");
         assert!(report.contains("takes one attribute"), "{report}");
     }
 
     #[test]
     fn without_a_generator_there_are_no_names_to_keep() {
-        assert_eq!(converted("server: {http_listen_port: 3100}").0, Value::Null);
+        assert_eq!(converted("server: {http_listen_port: 3100}").0["span_metrics"], Value::Null);
     }
 }

@@ -28,8 +28,9 @@ pub(super) struct QueryClient<'a> {
 }
 
 impl<'a> QueryClient<'a> {
-    pub(super) fn new(api: &'a ApiArgs, clock: Clock) -> Result<Self, QueryCommandError> {
+    pub(super) fn new(api: &'a ApiArgs) -> Result<Self, QueryCommandError> {
         api.server.parse().map_err(QueryCommandError::Invalid)?;
+        let clock = Clock::system();
         Ok(QueryClient { client: ApiClient::new(api)?, started: clock.monotonic(), clock })
     }
 

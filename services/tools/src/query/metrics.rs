@@ -11,7 +11,6 @@ use clew_api::params::format_duration;
 use clew_api::{AnyValue, KeyValue};
 use clew_model::UnixNanos;
 use clew_model::time::format_rfc3339_with;
-use clew_runtime::Clock;
 use clew_status::table::format_rows;
 use serde_json::Value;
 
@@ -37,9 +36,8 @@ pub async fn run(
     metrics: MetricsArgs,
     out: &mut dyn Write,
 ) -> Result<ResultStatus, QueryCommandError> {
-    let clock = Clock::system();
-    let client = QueryClient::new(&metrics.api, clock.clone())?;
-    let range = metrics.range.resolve(clock.now_unix(), QueryCommandError::Invalid)?.parameters();
+    let client = QueryClient::new(&metrics.api)?;
+    let range = metrics.range.resolve()?.parameters();
     let query = client.translate(&metrics.query, &range).await?;
     if is_metrics_query(&query) == Some(false) {
         let message = "the query has no metrics function: add one, such as `| rate()`, or use \

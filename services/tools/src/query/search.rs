@@ -10,7 +10,6 @@ use clew_api::search::{
 };
 use clew_model::UnixNanos;
 use clew_model::time::format_rfc3339;
-use clew_runtime::Clock;
 use serde_json::Value;
 
 use super::client::{QueryClient, read_as};
@@ -27,9 +26,8 @@ pub async fn run(
     search: SearchArgs,
     out: &mut dyn Write,
 ) -> Result<ResultStatus, QueryCommandError> {
-    let clock = Clock::system();
-    let range = search.range.resolve(clock.now_unix(), QueryCommandError::Invalid)?.closed()?;
-    let client = QueryClient::new(&search.api, clock)?;
+    let range = search.range.resolve()?.closed()?;
+    let client = QueryClient::new(&search.api)?;
     let query = client.translate(&search.query, &range.parameters()).await?;
     if is_metrics_query(&query) == Some(true) {
         let message = "this is a metrics query, which returns series: use `clew metrics`";

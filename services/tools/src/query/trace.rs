@@ -9,7 +9,6 @@ use clew_api::trace::{OutlineError, OutlineResponse, TraceLogRecord, TraceRespon
 use clew_model::UnixNanos;
 use clew_model::otlp::view::{kind, status};
 use clew_model::time::format_rfc3339;
-use clew_runtime::Clock;
 use console::{Term, measure_text_width, truncate_str};
 
 use super::client::{QueryClient, read_as};
@@ -17,6 +16,7 @@ use super::text::format_duration;
 use super::{QueryCommandError, ResultStatus, report_status};
 use crate::api_client::unexpected_response;
 use crate::cli::TraceArgs;
+use crate::errors::pluralize;
 use crate::terminal::{escape, format_json, print_note};
 
 /// Width of a line if the output is not a terminal.
@@ -38,7 +38,7 @@ const PARENT_ELSEWHERE: i64 = -2;
 /// [`QueryCommandError`] if the request fails, or the trace is not found.
 pub async fn run(trace: TraceArgs, out: &mut dyn Write) -> Result<ResultStatus, QueryCommandError> {
     let api = trace.reference.complete(trace.api);
-    let client = QueryClient::new(&api, Clock::system())?;
+    let client = QueryClient::new(&api)?;
     let (path, activity) = (format!("/api/v2/traces/{}", trace.reference.id), "reading the trace");
     if trace.json {
         let response = client.get(&path, &[], activity).await?;
@@ -149,9 +149,8 @@ fn print_summary(outline: &OutlineResponse, out: &mut dyn Write) -> io::Result<(
     let id = escape(&outline.trace_id);
     let start = format_rfc3339(UnixNanos(outline.start_time_unix_nano.0));
     let duration = format_duration(outline.duration_nanos);
-    let spans = outline.span_count;
-    let plural = if spans == 1 { "" } else { "s" };
-    write!(out, "trace {id}  {start}  {duration}  {spans} span{plural}")?;
+    let spans = pluralize(outline.span_count as u64, "span");
+    write!(out, "trace {id}  {start}  {duration}  {spans}")?;
     if let Some(weight @ 2..) = outline.weight {
         write!(out, "  (sampled, stands for {weight} traces)")?;
     }

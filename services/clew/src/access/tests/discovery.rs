@@ -43,14 +43,10 @@ async fn keys_are_discovered_from_the_issuer() {
             (format!("{REALM}/.well-known/openid-configuration"), document.to_string()),
             (jwks_uri.to_owned(), signer.keys()),
         ]));
-        let reached = Router::new().fallback(async || "reached");
-        let router = load(issuer, website).unwrap().guard(PortKind::Api, reached);
+        let router = load(issuer, website).unwrap().guard(PortKind::Api, reached());
         let token = signer.token(json!({"iss": issuer}));
-        assert_eq!(
-            request_status(&router, "/api/search", false, Some(&token)).await,
-            expected,
-            "{document}"
-        );
+        let status = request_status(&router, "/api/search", false, Some(&token)).await;
+        assert_eq!(status, expected, "{document}");
     }
 }
 

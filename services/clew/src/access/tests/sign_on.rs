@@ -83,7 +83,7 @@ async fn keys_rotate_and_survive_provider_outages() {
     let deps = Deps { clock: time.clock(), ..Deps::system(1) };
     let access =
         AccessControl::load(&config, provider.clone(), WriteGate::default(), &deps).unwrap();
-    let router = access.guard(PortKind::Api, Router::new().fallback(async || "reached"));
+    let router = access.guard(PortKind::Api, reached());
     let [first, second] = ["first", "second"].map(TokenSigner::new);
     let [old, new] = [&first, &second].map(|signer| signer.token(json!({})));
     let search =
@@ -117,13 +117,7 @@ fn key_urls_need_https_or_loopback() {
     let load = |keys: &str| {
         let mut config = Config::default();
         config.access.jwt = JwtConfig { keys: keys.to_owned(), ..settings() };
-        AccessControl::load(
-            &config,
-            Arc::new(MockProvider::default()),
-            WriteGate::default(),
-            &Deps::system(1),
-        )
-        .err()
+        super::load(&config).err()
     };
     for good in ["https://id.example/keys", "http://127.0.0.1/keys", "http://[::1]/"] {
         assert!(load(good).is_none(), "{good}");
