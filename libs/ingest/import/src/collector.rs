@@ -105,10 +105,7 @@ impl<'a> SpanCollector<'a> {
         let (resources, scopes): (Vec<_>, Vec<_>) = (resources.collect(), scopes.collect());
         for span in &scanned.spans {
             let bytes = self.shift.apply(Signal::Traces, scanned.span_bytes(span));
-            let interval = SpanView::parse(&bytes).map_or_else(
-                |_| TimeInterval::default(),
-                |view| TimeInterval::from_span_times(view.start_unix_nanos, view.end_unix_nanos),
-            );
+            let interval = SpanView::parse(&bytes).map(|view| view.period()).unwrap_or_default();
             let batched = BatchedSpan { trace_id: span.trace_id, interval, bytes };
             let (resource, scope) = (span.resource as usize, span.scope as usize);
             self.spans.push(&resources[resource], &scopes[scope], batched);

@@ -160,29 +160,27 @@ struct ValueContext {
 impl OtlpMessageKind {
     fn field_role(self, number: u32) -> FieldRole {
         match (self, number) {
-            (OtlpMessageKind::Request, 1) => FieldRole::Message(OtlpMessageKind::ResourceSpans),
-            (OtlpMessageKind::ResourceSpans, 1) => FieldRole::Message(OtlpMessageKind::Resource),
-            (OtlpMessageKind::Resource, 3) => FieldRole::Message(OtlpMessageKind::EntityRef),
+            (Self::Request, 1) => FieldRole::Message(Self::ResourceSpans),
+            (Self::ResourceSpans, 1) => FieldRole::Message(Self::Resource),
+            (Self::Resource, 3) => FieldRole::Message(Self::EntityRef),
             // Old senders use field 1000 for scope spans.
-            (OtlpMessageKind::ResourceSpans, 2 | 1_000) => {
-                FieldRole::Message(OtlpMessageKind::ScopeSpans)
-            }
-            (OtlpMessageKind::ScopeSpans, 1) => FieldRole::Message(OtlpMessageKind::Scope),
-            (OtlpMessageKind::ScopeSpans, 2) => FieldRole::Message(OtlpMessageKind::Span),
-            (OtlpMessageKind::Span, 11) => FieldRole::Message(OtlpMessageKind::Event),
-            (OtlpMessageKind::Span, 13) => FieldRole::Message(OtlpMessageKind::Link),
-            (OtlpMessageKind::Span, 15) => FieldRole::Message(OtlpMessageKind::Status),
-            (OtlpMessageKind::Resource, 1) => FieldRole::Attribute(AttributeScope::Resource),
-            (OtlpMessageKind::Scope, 3) => FieldRole::Attribute(AttributeScope::Instrumentation),
-            (OtlpMessageKind::Span, 9) => FieldRole::Attribute(AttributeScope::Span),
-            (OtlpMessageKind::Event, 3) => FieldRole::Attribute(AttributeScope::Event),
-            (OtlpMessageKind::Link, 4) => FieldRole::Attribute(AttributeScope::Link),
-            (OtlpMessageKind::ResourceSpans | OtlpMessageKind::ScopeSpans, 3)
-            | (OtlpMessageKind::EntityRef, 1..=4)
-            | (OtlpMessageKind::Scope, 1 | 2)
-            | (OtlpMessageKind::Span, 5)
-            | (OtlpMessageKind::Event | OtlpMessageKind::Status, 2) => FieldRole::Text,
-            (OtlpMessageKind::Span | OtlpMessageKind::Link, 3) => FieldRole::TraceState,
+            (Self::ResourceSpans, 2 | 1_000) => FieldRole::Message(Self::ScopeSpans),
+            (Self::ScopeSpans, 1) => FieldRole::Message(Self::Scope),
+            (Self::ScopeSpans, 2) => FieldRole::Message(Self::Span),
+            (Self::Span, 11) => FieldRole::Message(Self::Event),
+            (Self::Span, 13) => FieldRole::Message(Self::Link),
+            (Self::Span, 15) => FieldRole::Message(Self::Status),
+            (Self::Resource, 1) => FieldRole::Attribute(AttributeScope::Resource),
+            (Self::Scope, 3) => FieldRole::Attribute(AttributeScope::Instrumentation),
+            (Self::Span, 9) => FieldRole::Attribute(AttributeScope::Span),
+            (Self::Event, 3) => FieldRole::Attribute(AttributeScope::Event),
+            (Self::Link, 4) => FieldRole::Attribute(AttributeScope::Link),
+            (Self::ResourceSpans | Self::ScopeSpans, 3)
+            | (Self::EntityRef, 1..=4)
+            | (Self::Scope, 1 | 2)
+            | (Self::Span, 5)
+            | (Self::Event | Self::Status, 2) => FieldRole::Text,
+            (Self::Span | Self::Link, 3) => FieldRole::TraceState,
             _ => FieldRole::Other,
         }
     }

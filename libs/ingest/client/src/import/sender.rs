@@ -111,11 +111,8 @@ impl<T: PushTransport> BatchSender<T> {
 
     fn count_refused(&mut self, batch: &SpanBatch, reason: &str, failure: &PushFailure) {
         let mut rejected = ImportProblems::default();
-        rejected.add(
-            reason,
-            batch.span_count() as u64,
-            format_args!("the server says: {}", failure.message),
-        );
+        let message = format_args!("the server says: {}", failure.message);
+        rejected.add(reason, batch.span_count() as u64, message);
         self.count(batch, &rejected);
     }
 

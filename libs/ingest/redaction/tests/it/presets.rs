@@ -2,22 +2,18 @@
 
 use std::sync::LazyLock;
 
-use clew_model::TenantId;
-use clew_model::otlp::{ScanLimits, Signal, json_to_protobuf};
 use clew_model::translated::zipkin;
 use clew_redaction::RedactionRuleSet;
 use proptest::prelude::*;
 use serde_json::{Value, json};
+
+use crate::{encode, redact};
 
 /// The default rules, which skip most fields, and rules that look at all of them.
 static RULES: LazyLock<[RedactionRuleSet; 2]> = LazyLock::new(|| {
     [Vec::new(), vec!["mask card-numbers"]]
         .map(|rules| RedactionRuleSet::parse_with_secret_masks(&rules, "").unwrap())
 });
-
-fn encode(request: &Value) -> Vec<u8> {
-    json_to_protobuf(request.to_string().as_bytes(), &ScanLimits::default()).unwrap()
-}
 
 fn with_span(span: Value) -> Value {
     json!({ "resourceSpans": [{ "scopeSpans": [{ "spans": [span] }] }] })
@@ -37,8 +33,7 @@ fn assert_redacted(before: &Value, after: &Value) {
 #[track_caller]
 fn assert_redacted_by(rules: &RedactionRuleSet, before: &Value, after: &Value) {
     let body = encode(before);
-    let rules = rules.for_tenant(&TenantId::parse("a").unwrap()).unwrap();
-    let redacted = rules.apply(&body, Signal::Traces).body.unwrap_or(body);
+    let redacted = redact(rules, &body).body.unwrap_or(body);
     assert_eq!(String::from_utf8_lossy(&redacted), String::from_utf8_lossy(&encode(after)));
 }
 

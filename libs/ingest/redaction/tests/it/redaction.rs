@@ -3,12 +3,14 @@
 use std::sync::LazyLock;
 
 use clew_model::TenantId;
-use clew_model::otlp::{ScanLimits, Signal, json_to_protobuf};
+use clew_model::otlp::{ScanLimits, Signal};
 use clew_redaction::{
     GROWTH_MAX, RedactionCounts, RedactionRuleError, RedactionRuleSet, quote_name,
 };
 use proptest::prelude::*;
 use serde_json::{Value, json};
+
+use crate::{encode, redact};
 
 const KEY: &str = "a key of the cluster";
 
@@ -22,7 +24,7 @@ fn request(attributes: &Value) -> Vec<u8> {
         "name": "GET", "startTimeUnixNano": "1", "endTimeUnixNano": "2", "attributes": attributes,
     });
     let request = json!({ "resourceSpans": [{ "scopeSpans": [{ "spans": [span] }] }] });
-    json_to_protobuf(request.to_string().as_bytes(), &ScanLimits::default()).unwrap()
+    encode(&request)
 }
 
 fn text(name: &str, value: &str) -> Value {
@@ -32,7 +34,7 @@ fn text(name: &str, value: &str) -> Value {
 /// Compares the encoded request after redaction with the expected attributes.
 fn assert_redacted(rules: &[&str], before: &Value, after: &Value, counts: RedactionCounts) {
     let rules = RedactionRuleSet::parse(rules, KEY).unwrap();
-    let redacted = rules.for_tenant(&tenant("a")).unwrap().apply(&request(before), Signal::Traces);
+    let redacted = redact(&rules, &request(before));
     assert_eq!(redacted.body.unwrap(), request(after), "{before}");
     assert_eq!(redacted.counts, counts);
 }
@@ -40,8 +42,7 @@ fn assert_redacted(rules: &[&str], before: &Value, after: &Value, counts: Redact
 /// Redacts a single string.
 fn masked(rules: &RedactionRuleSet, before: &str) -> String {
     let body = request(&json!([text("x", before)]));
-    let body =
-        rules.for_tenant(&tenant("a")).unwrap().apply(&body, Signal::Traces).body.unwrap_or(body);
+    let body = redact(rules, &body).body.unwrap_or(body);
     let all = String::from_utf8_lossy(&body).into_owned();
     // Skip the attribute's name, and the tags and lengths of its value.
     let start = all.rfind("\n\u{1}x\u{12}").unwrap();
@@ -68,12 +69,8 @@ fn the_first_rule_that_matches_a_name_applies() {
         { "key": "user.none" },
         text("other", "http.header"),
     ]);
-    assert_redacted(
-        &rules,
-        &before,
-        &after,
-        RedactionCounts { dropped: 1, hashed: 2, cut: 1, masked: 0 },
-    );
+    let counts = RedactionCounts { dropped: 1, hashed: 2, cut: 1, masked: 0 };
+    assert_redacted(&rules, &before, &after, counts);
 }
 
 /// Where `user.email` is left after a rule, and the name of the scope.
@@ -87,7 +84,7 @@ fn places_left(rule: &str, signal: Signal) -> String {
             "links": [{ "attributes": of("link") }],
         }]}],
     }]});
-    let body = json_to_protobuf(request.to_string().as_bytes(), &ScanLimits::default()).unwrap();
+    let body = encode(&request);
     let rules = RedactionRuleSet::parse(&[rule], KEY).unwrap();
     let body = rules.for_tenant(&tenant("a")).unwrap().apply(&body, signal).body.unwrap_or(body);
     let is_left = |place: &&str| String::from_utf8_lossy(&body).contains(&format!("<{place}>"));
@@ -145,7 +142,7 @@ fn the_matches_of_each_rule_are_counted() {
     let rules = RedactionRuleSet::parse(&texts, "").unwrap();
     let request =
         request(&json!([text("a", "1"), text("b", "2"), text("b", "3"), text("c", "s3cret")]));
-    let matches = rules.for_tenant(&tenant("a")).unwrap().apply(&request, Signal::Traces).matches;
+    let matches = redact(&rules, &request).matches;
     assert_eq!(Vec::from_iter(matches), [(0, 1), (1, 1), (3, 2)]);
     assert_eq!(
         rules.labels(),
@@ -166,12 +163,8 @@ fn nested_attributes_are_redacted() {
     let after = json!([{ "key": "headers", "value": pairs(json!([
         { "key": "authorization", "value": list(json!([hidden, number])) },
     ]))}]);
-    assert_redacted(
-        &["mask tokens", "drop cookie"],
-        &before,
-        &after,
-        RedactionCounts { dropped: 1, masked: 1, ..RedactionCounts::default() },
-    );
+    let counts = RedactionCounts { dropped: 1, masked: 1, ..RedactionCounts::default() };
+    assert_redacted(&["mask tokens", "drop cookie"], &before, &after, counts);
 }
 
 #[test]
@@ -192,13 +185,9 @@ fn all_texts_of_a_request_are_masked() {
         }]})
     };
     assert_eq!(request("secret")["resourceSpans"][0]["resource"]["attributes"], attributes);
-    let encoded = |request: Value| {
-        json_to_protobuf(request.to_string().as_bytes(), &ScanLimits::default()).unwrap()
-    };
     let rules = RedactionRuleSet::parse(&["mask /secret/"], "").unwrap();
-    let redacted =
-        rules.for_tenant(&tenant("a")).unwrap().apply(&encoded(request("secret")), Signal::Traces);
-    assert_eq!(redacted.body.unwrap(), encoded(request("***")));
+    let redacted = redact(&rules, &encode(&request("secret")));
+    assert_eq!(redacted.body.unwrap(), encode(&request("***")));
     assert_eq!(redacted.counts.masked, 8);
 }
 
@@ -382,7 +371,7 @@ proptest! {
 
     #[test]
     fn any_bytes_are_rewritten_within_limits(body in prop::collection::vec(any::<u8>(), 0..200)) {
-        if let Some(redacted) = ALL.for_tenant(&tenant("a")).unwrap().apply(&body, Signal::Traces).body {
+        if let Some(redacted) = redact(&ALL, &body).body {
             prop_assert!(redacted.len() <= GROWTH_MAX * body.len());
         }
     }
