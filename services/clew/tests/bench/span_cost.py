@@ -14,7 +14,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
-import real_shop
+import real_shop  # noqa: F401 (it puts `replay` on the path)
 from bucket_contents import bytes_by_kind, list_objects, puts_by_kind
 from cluster import Cluster, wait_rounds, wait_until
 from cost_chart import draw_chart
@@ -107,10 +107,6 @@ def by_label(nodes: list[Clew], metric: str) -> dict[str, float]:
     return sums
 
 
-def peak_bytes(node: Clew) -> int:
-    return int(Path(f"/proc/{node.process.pid}/status").read_text().partition("VmHWM:")[2].split()[0]) * 1024
-
-
 def bucket_of(nodes: list[Clew]) -> Path:
     """The nodes of a `Cluster` share a folder beside the data of the first."""
     return (nodes[0].data if len(nodes) == 1 else nodes[0].dir) / "bucket"
@@ -159,7 +155,7 @@ def cost_at_rest(nodes: list[Clew], started: float, puts: dict[str, float]) -> R
         flushed_by_section=by_label(nodes, "clew_ingester_flushed_section_bytes_total"),
         block_bytes=live_block_bytes(nodes), merged_spans=total(nodes, "clew_compactor_spans_total"),
         bucket_bytes=bytes_by_kind(bucket_of(nodes)), replicated_bytes=total(nodes, "clew_raft_sent_bytes_total"),
-        peak_bytes=max(map(peak_bytes, nodes)), puts=puts)
+        peak_bytes=max(map(Clew.peak_bytes, nodes)), puts=puts)
 
 
 def read_latencies(report: dict[str, Any]) -> dict[str, dict[str, float]]:
@@ -203,7 +199,7 @@ def shop_bytes_per_span(binary: str, options: argparse.Namespace) -> float:
 
     with start_nodes(binary, options) as nodes:
         for name in SHOP_RECORDINGS:
-            replay_once(real_shop.otlp_url(nodes[0]), None, name, int(time.time()), logs=False)
+            replay_once(nodes[0].otlp_url, None, name, int(time.time()), logs=False)
         for node in nodes:
             node.flush()
         return total(nodes, "clew_ingester_flushed_bytes_total") / total(nodes, "clew_ingester_flushed_spans_total")

@@ -7,7 +7,7 @@ import time
 
 import grpc
 
-from harness import THOROUGH, Incomplete, run_clew
+from harness import THOROUGH, Incomplete, run_checked
 from ledger import Ledger
 
 # Waits end at once when what is waited for is there; this is only where hope ends.
@@ -105,9 +105,7 @@ class Cluster:
     def fsck(self):
         """What `clew fsck --verify` says; it must not find a contradiction."""
         options = [word for setting in self.bucket_settings() for word in ("--set", setting)]
-        done = run_clew("fsck", "--verify", "--addr", self.alive()[0].rpc_addr, *options)
-        assert done.returncode == 0, done
-        return done.stdout
+        return run_checked("fsck", "--verify", "--addr", self.alive()[0].rpc_addr, *options).stdout
 
     def wait_clean(self):
         """Waits until the bucket holds what the catalog knows, and nothing else."""

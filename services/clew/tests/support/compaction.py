@@ -74,3 +74,17 @@ def fill(ledger, server, flushes, start=0):
     for number in range(start, start + flushes):
         assert ledger.send(ledger.batch(traces=4, spans=6, number=number))
         server.flush()
+
+
+def files_with(text, *directories):
+    """Blocks are compressed, so this shows nothing about them."""
+    def has_text(path):
+        try:
+            return text.encode() in path.read_bytes()
+        except (FileNotFoundError, IsADirectoryError):
+            return False
+    return [path for directory in directories for path in directory.rglob("*") if has_text(path)]
+
+
+def stored_spans(server):
+    return sum(block["spans"] for block in blocks(server))

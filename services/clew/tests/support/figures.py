@@ -2,22 +2,12 @@
 
 import datetime
 from collections.abc import Iterator
-from typing import Any
 
-from harness import Clew
-
-Json = dict[str, Any]
+from harness import Clew, Json
 
 QUANTILES = {"p50": 0.5, "p90": 0.9, "p99": 0.99}
 # A call counts in the minute in which its client began it, but its link finds the span of the server.
 CALLS_AT_THE_EDGES = 2
-
-
-def get(server: Clew, path: str, **parameters: object) -> Json:
-    answer = server.get(path, **parameters)
-    assert answer.status == 200, (answer, parameters)
-    found: Json = answer.json()
-    return found
 
 
 def seconds(time: str) -> int:
@@ -29,7 +19,7 @@ def parameters_of(figure: Json) -> Json:
 
 
 def measure(server: Clew, figure: Json, function: str = "count_over_time()") -> float:
-    found = get(server, "/api/metrics/query", **{**parameters_of(figure), "q": f"{figure['q']} | {function}"})
+    found = server.get_json("/api/metrics/query", **{**parameters_of(figure), "q": f"{figure['q']} | {function}"})
     return sum(float(series.get("value", 0)) for series in found.get("series", []))
 
 
@@ -67,7 +57,7 @@ class LinkCheck:
         """A figure without a count must find something."""
         self.pages.add(page)
         expected, found = figure.get("count"), round(measure(self.server, figure))
-        is_listed = bool(get(self.server, "/api/search", limit=1, **parameters_of(figure))["traces"])
+        is_listed = bool(self.server.get_json("/api/search", limit=1, **parameters_of(figure))["traces"])
         if (found > 0 and not is_listed) or (found == 0 if expected is None else abs(found - expected) > tolerance):
             self.wrong.append(f"{page} {place}: {found} spans for {figure}")
 
@@ -98,37 +88,37 @@ class LinkCheck:
         return bool(slower[0] - 1 <= (1 - quantile) * spans["count"] <= slower[1] + 1)
 
     def diagnoses(self, **scope: str) -> None:
-        self.walk("diagnosis", get(self.server, "/api/diagnose", **scope, **self.range))
-        self.walk("errors", get(self.server, "/api/errors", **scope, **self.range))
+        self.walk("diagnosis", self.server.get_json("/api/diagnose", **scope, **self.range))
+        self.walk("errors", self.server.get_json("/api/errors", **scope, **self.range))
 
     def incidents(self) -> None:
-        for incident in get(self.server, "/api/incidents")["incidents"]:
+        for incident in self.server.get_json("/api/incidents")["incidents"]:
             self.walk("incidents", incident)
 
     def services(self) -> None:
-        for service in get(self.server, "/api/service-health", **self.range)["services"]:
+        for service in self.server.get_json("/api/service-health", **self.range)["services"]:
             self.follow_filter("service", service["filter"], service["requests"])
             self.follow_filter("service", f"{service['filter']} && status = error", service["failures"])
-        for edge in get(self.server, "/api/service-graph", **self.range)["edges"]:
+        for edge in self.server.get_json("/api/service-graph", **self.range)["edges"]:
             figure = {"count": round(edge["requests"]), "q": query_of(edge), **self.range}
             self.follow("map", "", figure, CALLS_AT_THE_EDGES)
 
     def usage(self) -> None:
-        for item in get(self.server, "/api/usage", **self.range)["services"]:
+        for item in self.server.get_json("/api/usage", **self.range)["services"]:
             scope = {name: item.get(name, "<none>") for name in ("environment", "namespace")}
-            own = get(self.server, "/api/usage", service=item["service"], **scope, **self.range)
+            own = self.server.get_json("/api/usage", service=item["service"], **scope, **self.range)
             self.follow_filter("usage", f'resource.service.name = "{item["service"]}"', own["spans"], **scope)
             if own["spans"] != item["spans"]:
                 self.wrong.append(f"usage: {own['spans']} spans for {item}")
 
     def slos(self) -> None:
         """Their windows end now, so all spans must be in the range."""
-        for slo in get(self.server, "/api/slos")["slos"]:
+        for slo in self.server.get_json("/api/slos")["slos"]:
             for name, count in (("total", slo["total"]), ("bad", slo["total"] - slo["good"])):
                 self.follow("slos", slo["name"], {"count": count, "q": slo["query"][name], **self.range})
 
     def changes(self) -> None:
-        for release in get(self.server, "/api/changes", **self.range)["releases"]:
+        for release in self.server.get_json("/api/changes", **self.range)["releases"]:
             for operation in release["operations"]:
                 if operation["new"]["requests"] > 0:
                     self.follow("changes", release["version"], operation["spans"])

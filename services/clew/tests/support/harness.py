@@ -10,6 +10,7 @@ import itertools
 import json
 import os
 import pathlib
+import re
 import shutil
 import signal
 import socket
@@ -19,10 +20,13 @@ import time
 import urllib.error
 import urllib.parse
 import urllib.request
+from collections.abc import Callable
+from typing import Any
 
 import wire
 
 BINARY = os.environ.get("CLEW_BINARY", "")
+LOADTEST = os.environ.get("CLEW_LOADTEST", "")
 
 # Set by `make test-long`: more load, and every combination instead of a fixed selection.
 THOROUGH = bool(os.environ.get("THOROUGH"))
@@ -34,6 +38,8 @@ SHARES = 40
 
 # Longer than a server works on a query, so that a test on a busy machine gets the server's answer, not a timeout.
 REQUEST_TIMEOUT = 120
+
+Json = dict[str, Any]
 
 
 @functools.cache
@@ -85,6 +91,21 @@ def run_clew(*arguments, env=None, timeout=60, text=True, cwd=None):
     assert BINARY, "CLEW_BINARY names the binary under test"
     return subprocess.run([BINARY, *arguments], env=clean_env(env), timeout=timeout, cwd=cwd,
                           capture_output=True, text=text, check=False)
+
+
+def run_checked(*arguments, code=0, **options):
+    """A run that has to end with this exit code."""
+    done = run_clew(*arguments, **options)
+    assert done.returncode == code, done
+    return done
+
+
+def eventually(check, seconds=30):
+    until = time.monotonic() + seconds
+    while not (found := check()):
+        assert time.monotonic() < until, "it never came to hold"
+        time.sleep(0.02)
+    return found
 
 
 class Incomplete(AssertionError):
@@ -172,8 +193,12 @@ class Clew:
         return f"{self.host}:{self.grpc_port}"
 
     @property
+    def otlp_url(self):
+        return f"http://{self.host}:{self.otlp_http_port}"
+
+    @property
     def otlp_http(self):
-        return f"http://{self.host}:{self.otlp_http_port}/v1/traces"
+        return self.otlp_url + "/v1/traces"
 
     def start(self, wait=True, env=None):
         assert self.binary, "CLEW_BINARY names the binary under test"
@@ -233,6 +258,11 @@ class Clew:
         bad = ("panicked at",) if self.errors_expected else ("panicked at", " ERROR ")
         return [line for line in self.log_text().splitlines() if any(word in line for word in bad)]
 
+    def peak_bytes(self):
+        """The most memory that the process has had."""
+        status = pathlib.Path(f"/proc/{self.process.pid}/status").read_text()
+        return int(re.search(r"VmHWM:\s+(\d+) kB", status)[1]) << 10
+
     def assert_alive(self):
         assert self.process.poll() is None, f"the process ended\n{self.tail()}"
         assert self.get("/ready").status == 200
@@ -265,10 +295,21 @@ class Clew:
         query = "?" + urllib.parse.urlencode(parameters, doseq=True) if parameters else ""
         return http("GET", self.url + path + query, headers={**self.headers, **(headers or {})}, timeout=timeout)
 
-    def search(self, q, headers=None, **parameters):
-        answer = self.get("/api/search", headers=headers, q=q, **parameters)
-        assert_ok(answer, q)
+    def get_json(self, path, **parameters):
+        """The body of a response that has to have the status 200."""
+        answer = self.get(path, **parameters)
+        assert_ok(answer, f"{path} {parameters}")
         return answer.json()
+
+    def get_complete(self, path, **parameters):
+        """The same, and the response must not be partial."""
+        answer = self.get(path, **parameters)
+        assert_ok(answer, f"{path} {parameters}")
+        assert "X-Clew-Partial" not in answer.headers, (path, answer.headers["X-Clew-Partial"])
+        return answer.json()
+
+    def search(self, q, headers=None, **parameters):
+        return self.get_json("/api/search", headers=headers, q=q, **parameters)
 
     def found_ids(self, q, headers=None, **parameters):
         """Trace ids (32 digits) a search returns, in order."""
@@ -312,6 +353,10 @@ class Clew:
             if head == name or head.startswith(name + "{"):
                 total += float(value)
         return total
+
+
+# The type of the fixtures that start servers.
+Start = Callable[..., Clew]
 
 
 def starter():

@@ -15,6 +15,12 @@ from opentelemetry.proto.trace.v1 import trace_pb2
 
 from harness import THOROUGH, Incomplete
 
+INTERNAL, SERVER, CLIENT, PRODUCER, CONSUMER = 1, 2, 3, 4, 5
+# The status of a span that failed.
+ERROR = 2
+# Spans have their times in nanoseconds.
+MILLISECOND, SECOND, MINUTE = 10**6, 10**9, 60 * 10**9
+
 
 def attribute(key, value):
     kinds = {str: "string_value", bool: "bool_value", int: "int_value", float: "double_value"}

@@ -1,27 +1,14 @@
 """Spans with log records, in OTLP JSON."""
 
-import json
 import time
 from typing import Any
 
-from harness import Clew, assert_ok, http
+from harness import Clew, Json
+from otlp_json import any_value, key_values, post, send_spans
 
-Json = dict[str, Any]
 START = int(time.time()) - 900
 RANGE = {"start": START - 60, "end": START + 600}
 SEVERITIES = {"INFO": 9, "WARN": 13, "ERROR": 17}
-
-
-def value(of: Any) -> Json:
-    if isinstance(of, dict):
-        return {"kvlistValue": {"values": pairs(of)}}
-    if isinstance(of, list):
-        return {"arrayValue": {"values": [value(each) for each in of]}}
-    return {"intValue" if isinstance(of, int) else "stringValue": of}
-
-
-def pairs(attributes: Json) -> list[Json]:
-    return [{"key": key, "value": value(of)} for key, of in attributes.items()]
 
 
 def nanos(trace: int, millis: int) -> int:
@@ -36,27 +23,20 @@ def span(trace: int, number: int = 1, **fields: Any) -> Json:
 
 def record(trace: int, number: int, millis: int, level: str, body: Any, **fields: Any) -> Json:
     return {"traceId": f"{trace:032x}", "spanId": f"{number:016x}", "timeUnixNano": nanos(trace, millis),
-            "severityNumber": SEVERITIES[level], "body": value(body), **fields}
-
-
-def post(server: Clew, url: str, body: Json) -> Json:
-    response = http("POST", url, json.dumps(body).encode(), {"Content-Type": "application/json", **server.headers})
-    assert_ok(response, url)
-    return response.json()
+            "severityNumber": SEVERITIES[level], "body": any_value(body), **fields}
 
 
 def send(server: Clew, *items: Json) -> None:
-    resource = {"attributes": pairs({"service.name": "shop"})}
     if records := [item for item in items if "body" in item]:
+        resource = {"attributes": key_values({"service.name": "shop"})}
         logs = {"resource": resource, "scopeLogs": [{"logRecords": records}]}
         post(server, server.otlp_http.replace("traces", "logs"), {"resourceLogs": [logs]})
     if spans := [item for item in items if "body" not in item]:
-        traces = {"resource": resource, "scopeSpans": [{"spans": spans}]}
-        post(server, server.otlp_http, {"resourceSpans": [traces]})
+        send_spans(server, spans)
 
 
 def send_failure(server: Clew) -> str:
-    exception = pairs({"exception.type": "Declined", "exception.message": "no funds"})
+    exception = key_values({"exception.type": "Declined", "exception.message": "no funds"})
     own = {"name": "exception", "timeUnixNano": nanos(1, 31), "attributes": exception}
     send(server, record(1, 2, 30, "ERROR", "charge failed", attributes=exception),
          record(1, 1, 10, "INFO", {"cart": 7}),

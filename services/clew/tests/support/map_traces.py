@@ -2,11 +2,8 @@
 
 import time
 
-from ledger import Ledger, request, span
+from ledger import CLIENT, MILLISECOND, MINUTE, Ledger, request, span
 
-MILLISECOND = 1_000_000
-MINUTE = 60_000 * MILLISECOND
-SERVER, CLIENT, PRODUCER, CONSUMER = 2, 3, 4, 5
 LONG_NAME = "a-service-whose-name-has-no-end-" + "x" * 150
 
 

@@ -1,13 +1,11 @@
 """Spans and settings for tests of pinned traces."""
 
 import time
-from collections.abc import Callable
 
 from harness import Clew
 from log_records import SPAN, post
 from stored_logs import trace_id
 
-Start = Callable[..., Clew]
 QUOTA = "querier.incidents.pinned_bytes_max=100000"
 
 

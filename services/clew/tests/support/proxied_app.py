@@ -9,10 +9,8 @@ import random
 from collections.abc import Iterator
 from typing import Any
 
-from ledger import Ledger, request, span
+from ledger import CLIENT, ERROR, Ledger, request, span
 
-SERVER, CLIENT = 2, 3
-ERROR = 2
 HEALTHY_SECONDS, FAULT_SECONDS = 900, 220
 REQUESTS_PER_SECOND = 1.5
 CUSTOMERS = [f"customer-{letter}" for letter in "abcdefghijklmnopqrs"] + ["initech"]

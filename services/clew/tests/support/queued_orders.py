@@ -5,10 +5,8 @@ import time
 from collections.abc import Iterable
 from typing import Any
 
-from harness import Clew, assert_ok
-from ledger import Ledger, request, span
-
-SERVER, PRODUCER, CONSUMER = 2, 4, 5
+from harness import Clew
+from ledger import CONSUMER, PRODUCER, SERVER, Ledger, request, span
 
 
 class QueuedOrders:
@@ -34,10 +32,7 @@ class QueuedOrders:
         assert all(Ledger(server).send(request(spans, "worker")) for server in servers)
 
     def get(self, server: Clew, path: str, **parameters: Any) -> Any:
-        answer = server.get(path, **{"start": self.start, "end": self.end, **parameters})
-        assert_ok(answer, path)
-        assert "X-Clew-Partial" not in answer.headers, answer.json().get("warnings", answer.text)
-        return answer.json()
+        return server.get_complete(path, **{"start": self.start, "end": self.end, **parameters})
 
     def traceql(self, server: Clew, query: str, path: str = "query_range", **parameters: Any) -> list[str]:
         series = self.get(server, f"/api/metrics/{path}", q=query, **{"step": "60s", **parameters})["series"]

@@ -29,16 +29,6 @@ BUGS = {
 }
 
 
-def otlp_url(server):
-    return server.otlp_http.removesuffix("/v1/traces")
-
-
-def get(server, path, **parameters):
-    response = server.get(path, **parameters)
-    assert response.status == 200, response
-    return response.json()
-
-
 def component(node):
     key = (node["kind"], node.get("namespace", ""), node["name"])
     assert key in NODES.values() and node["environment"] == "production", node
@@ -51,7 +41,7 @@ def counts(item):
 
 def map_counts(server, window):
     """The requests of services and the calls of edges, in the form of the ledger."""
-    graph = get(server, "/api/service-graph", **window)
+    graph = server.get_json("/api/service-graph", **window)
     requests = {component(node): counts(node) for node in graph["nodes"] if node["kind"] == "service"}
     calls = {f"{component(edge['from'])} -> {component(edge['to'])}": counts(edge) for edge in graph["edges"]}
     assert len(calls) == len(graph["edges"])
@@ -91,6 +81,6 @@ def assert_logged_exception(server, window, ledger, bug):
     assert "log.unmatched_span_id" not in event
     assert event["exception.type"] == bug.exception_type and bug.phrase in event["exception.stacktrace"]
 
-    groups = get(server, "/api/errors", service=bug.service, **window)["groups"]
+    groups = server.get_json("/api/errors", service=bug.service, **window)["groups"]
     named = [(each["exception_type"], each["count"]) for each in groups if bug.phrase in each["example_message"]]
     assert named == [(bug.exception_type, failures)], groups

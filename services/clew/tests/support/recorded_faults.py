@@ -3,9 +3,10 @@
 import datetime
 from typing import Any
 
-from recording import load_manifest
-
 from real_shop import NODES
+
+# isort: split
+from recording import load_manifest
 
 Json = dict[str, Any]
 MANIFEST = load_manifest()

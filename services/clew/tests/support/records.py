@@ -5,24 +5,20 @@ from collections.abc import Iterator
 from datetime import UTC, datetime
 from typing import Any
 
-from harness import Clew, assert_ok
+from harness import Clew
 
 LOGGED_PHRASE = "ledger is locked"
 
 
 def read_records(server: Clew, start: int, end: int) -> dict[str, Any]:
-    def get(path: str, **parameters: Any) -> Any:
-        answer = server.get(path, **parameters)
-        assert_ok(answer, path)
-        return answer.json()
-
     whole = {"start": start, "end": end}
-    pins = sorted(pin["id"] for pin in get("/api/pins")["pins"])
+    pins = sorted(pin["id"] for pin in server.get_json("/api/pins")["pins"])
     # The ID of a trace has 32 digits.
-    incidents = [get(f"/api/incidents/{pin}") for pin in pins if len(pin) < 32]
-    traces = get("/api/search", q=f'{{ "{LOGGED_PHRASE} by" }}', limit=10_000, **whole)["traces"]
-    groups, services = get("/api/errors", **whole)["groups"], get("/api/usage", **whole)["services"]
-    mutes = get("/api/mutes")["mutes"]
+    incidents = [server.get_json(f"/api/incidents/{pin}") for pin in pins if len(pin) < 32]
+    traces = server.get_json("/api/search", q=f'{{ "{LOGGED_PHRASE} by" }}', limit=10_000, **whole)["traces"]
+    groups = server.get_json("/api/errors", **whole)["groups"]
+    services = server.get_json("/api/usage", **whole)["services"]
+    mutes = server.get_json("/api/mutes")["mutes"]
     return {
         "traces with a logged phrase": sorted(trace["traceID"] for trace in traces),
         "failures by service": sorted([group["service"], group["count"]] for group in groups),

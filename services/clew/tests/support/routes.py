@@ -109,14 +109,9 @@ def wait_idle(server):
 
 @contextlib.contextmanager
 def bounded_memory(server):
-    process = Path(f"/proc/{server.process.pid}")
-
-    def peak():
-        return int(re.search(r"VmHWM:\s+(\d+)", (process / "status").read_text())[1]) * 1024
-
     # Resets the peak.
-    (process / "clear_refs").write_text("5")
-    before = peak()
+    Path(f"/proc/{server.process.pid}/clear_refs").write_text("5")
+    before = server.peak_bytes()
     yield
-    assert peak() - before < 96 * MIB
+    assert server.peak_bytes() - before < 96 * MIB
     wait_idle(server)

@@ -3,7 +3,8 @@
 from dataclasses import dataclass
 
 from harness import Clew
-from service_hour import CLIENT, Hour
+from ledger import CLIENT
+from service_hour import Hour
 
 
 @dataclass(frozen=True)

@@ -1,9 +1,7 @@
 """Translates what people type into TraceQL."""
 
-from harness import Clew, assert_ok
+from harness import Clew
 
 
 def translate(server: Clew, text: str) -> str:
-    answer = server.get("/api/search/translate", q=text)
-    assert_ok(answer, text)
-    return answer.json()["query"]
+    return server.get_json("/api/search/translate", q=text)["query"]

@@ -2,19 +2,15 @@
 
 import random
 import time
-from collections.abc import Callable
 from typing import Any
 
 from opentelemetry.proto.trace.v1.trace_pb2 import Span
 
 from harness import Clew
-from ledger import Ledger, request, span
+from ledger import SECOND, Ledger, request, span
 
-SERVER, CLIENT, PRODUCER, CONSUMER = 2, 3, 4, 5
-SECOND = 10**9
 GRAPH = "traces_service_graph_request"
 CALLS = "traces_spanmetrics_calls_total"
-Start = Callable[..., Clew]
 
 
 class Sender:

@@ -4,10 +4,7 @@ import time
 
 import pytest
 
-from ledger import Ledger, request, span
-
-MILLISECOND = 1_000_000
-INTERNAL, SERVER, CLIENT, PRODUCER, CONSUMER = 1, 2, 3, 4, 5
+from ledger import MILLISECOND, Ledger, request, span
 
 
 class Hour:

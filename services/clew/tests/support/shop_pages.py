@@ -2,8 +2,8 @@
 
 import time
 
+import real_shop  # noqa: F401 (it puts the modules below on the path)
 from harness import Clew
-from real_shop import otlp_url
 
 # isort: split
 from recording import load_manifest
@@ -19,7 +19,7 @@ def minute(minutes_ago: int) -> int:
 def send_recording(server: Clew, name: str, end: int | None = None) -> str:
     """Sends every trace once, so that the counts are those of its ledger. The range has three minutes."""
     end = end or minute(1)
-    replay_once(otlp_url(server), server.headers.get("x-scope-orgid"), name, end)
+    replay_once(server.otlp_url, server.headers.get("x-scope-orgid"), name, end)
     return f"from={end - 180}&to={end}"
 
 
@@ -27,5 +27,5 @@ def send_scenario(server: Clew, rate: float = 60, end: int | None = None, **minu
     """Sends recordings in turn, such as `healthy=20, dropped_index=5`, with `rate` traces per minute."""
     end = end or minute(0)
     phases = [Phase(name.replace("_", "-"), length) for name, length in minutes.items()]
-    replay(otlp_url(server), server.headers.get("x-scope-orgid"), phases, end, rate)
+    replay(server.otlp_url, server.headers.get("x-scope-orgid"), phases, end, rate)
     return f"from={end - 60 * sum(minutes.values())}&to={end}"

@@ -5,9 +5,8 @@ import time
 
 from cluster import wait_until
 from harness import http
-from ledger import request, span
+from ledger import MINUTE, request, span
 
-MINUTE = 60 * 10**9
 BY_ATTRIBUTE = '{ span.tier = "gold" }'
 
 

@@ -1,8 +1,7 @@
 """Sends requests to a service, and reads its SLOs."""
 
-from ledger import request, span
+from ledger import CLIENT, SERVER, request, span
 
-SERVER, CLIENT = 2, 3
 OK, ERROR = 0, 2
 
 
@@ -17,9 +16,7 @@ def requests(ledger, count, service="shop", **of_each):
 
 
 def slos(server, **headers):
-    answer = server.get("/api/slos", headers=headers)
-    assert answer.status == 200, answer
-    return {slo["name"]: slo for slo in answer.json()["slos"]}
+    return {slo["name"]: slo for slo in server.get_json("/api/slos", headers=headers)["slos"]}
 
 
 def stored_records(server):

@@ -11,7 +11,7 @@ import sys
 import time
 
 import stores
-from harness import Clew, run_clew
+from harness import Clew, run_checked, run_clew
 from ledger import Ledger
 
 STEPS = ["compact::leased", "compact::merged", "compact::uploaded", "compact::made",
@@ -92,8 +92,7 @@ class Soak:
         if not young:
             return
         trace = self.random.choice(young)
-        done = run_clew("delete", "--url", self.server.url, "--trace-id", trace)
-        assert done.returncode == 0, done
+        run_checked("delete", "--url", self.server.url, "--trace-id", trace)
         self.deleted.add(trace)
         self.ledger.acked.pop(trace)
         assert self.server.get(f"/api/traces/{trace}").status == 404

@@ -5,9 +5,7 @@ import random
 import time
 
 from harness import assert_ok
-from ledger import request, span
-
-SECOND = 10**9
+from ledger import SECOND, request, span
 
 
 @dataclasses.dataclass

@@ -4,11 +4,8 @@ import time
 from collections.abc import Container
 
 from harness import Clew
-from ledger import Ledger, request, span
+from ledger import CLIENT, ERROR, MILLISECOND, MINUTE, Ledger, request, span
 
-MILLISECOND = 1_000_000
-MINUTE = 60_000 * MILLISECOND
-CLIENT, ERROR = 3, 2
 PRODUCTS, CHECKOUT = "GET /products/{id}", "POST /checkout"
 MARKUP = "<!channel> @here [x](http://fix.example)"
 PER_MINUTE = 20

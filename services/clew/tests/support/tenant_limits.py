@@ -1,16 +1,6 @@
 """Sets the limits of a tenant while the server runs."""
 
-import time
-
-from harness import run_clew
-
-
-def eventually(check, seconds=30):
-    until = time.monotonic() + seconds
-    while not (found := check()):
-        assert time.monotonic() < until, "it never came to hold"
-        time.sleep(0.02)
-    return found
+from harness import eventually, run_clew
 
 
 def limit(server, tenant, *limits):

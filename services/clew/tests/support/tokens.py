@@ -1,12 +1,10 @@
 """Creates and sends access tokens."""
 
-from harness import run_clew
+from harness import run_checked
 
 
 def new_token(file, name, *options):
-    done = run_clew("token", "new", name, *options, "--file", str(file))
-    assert done.returncode == 0, done.stderr
-    return done.stdout.strip()
+    return run_checked("token", "new", name, *options, "--file", str(file)).stdout.strip()
 
 
 def bearer(token):

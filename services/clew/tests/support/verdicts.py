@@ -15,9 +15,7 @@ TRACES = 60
 
 
 def fetch_verdict(node: Clew) -> Verdict:
-    response = node.get("/status/health")
-    assert response.status == 200, response
-    return dict(response.json()["verdict"])
+    return dict(node.get_json("/status/health")["verdict"])
 
 
 def runbooks(verdict: Verdict) -> list[str]:

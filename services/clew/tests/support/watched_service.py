@@ -5,10 +5,8 @@ import time
 from typing import Any
 
 from cluster import wait_until
-from harness import Answer, http
+from harness import Answer, Json, http
 from ledger import attribute, request, span
-
-Json = dict[str, Any]
 
 REQUESTS_PER_MINUTE = 30
 OPERATION = "POST /orders<img src=x onerror=harmed=true>"
@@ -47,9 +45,7 @@ class WatchedService:
 
 
 def list_incidents(server: Any, **parameters: object) -> list[Json]:
-    response = server.get("/api/incidents", **parameters)
-    assert response.status == 200, response
-    return response.json()["incidents"]
+    return server.get_json("/api/incidents", **parameters)["incidents"]
 
 
 def wait_for_states(server: Any, *states: str) -> list[Json]:

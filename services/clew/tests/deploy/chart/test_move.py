@@ -7,7 +7,7 @@ import pytest
 
 from chart import merged, named, render
 from cluster import wait_until
-from harness import Clew, http, run_clew
+from harness import Clew, http, run_checked, run_clew
 from pods import Nodes
 from traces import missing, send
 
@@ -129,8 +129,7 @@ def test_a_process_joins_a_cluster_of_machines(tmp_path):
         one.roles = ["distributor", "ingester", "querier"]
         for each in (one.start(), *machines):
             each.wait_ready()
-        done = run_clew("cluster", "drain", "old", *addr, timeout=120)
-        assert done.returncode == 0, done.stderr
+        run_checked("cluster", "drain", "old", *addr, timeout=120)
         assert one.stop() == 0
         wait_until(lambda: not missing(machines[1].url, ids), "every trace")
     finally:

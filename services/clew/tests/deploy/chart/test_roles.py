@@ -9,7 +9,7 @@ import pytest
 
 from chart import merged, named, of_kind, render
 from cluster import wait_until
-from harness import Clew, http, run_clew
+from harness import Clew, http, run_checked, run_clew
 from pods import Nodes, value
 from helm_hooks import SHARED, helm_test
 
@@ -43,8 +43,7 @@ def test_helm_test_passes_on_one_process(single):
 
 def test_helm_test_passes_with_access_control(tmp_path):
     file = tmp_path / "access.yaml"
-    made = run_clew("token", "new", "chart", "--rights=write,read", "--tenants=clew-probe", f"--file={file}")
-    assert made.returncode == 0, made.stderr
+    made = run_checked("token", "new", "chart", "--rights=write,read", "--tenants=clew-probe", f"--file={file}")
     secret = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "clew-access"},
               "stringData": {"access.yaml": file.read_text(), "token": made.stdout}}
     nodes = Nodes(render({"shutdownDelay": "1s", "multitenancy": True, "extraObjects": [secret],

@@ -22,11 +22,12 @@ from opentelemetry.sdk.trace.export import BatchSpanProcessor
 from opentelemetry.trace import StatusCode
 
 from collector_configs import FILES, NAMES, OVERLAYS, chart_config, default_config, without_missing_components
-from harness import REQUEST_TIMEOUT, Answer, Clew, clean_env, http, run_clew
+from harness import REQUEST_TIMEOUT, Answer, Clew, clean_env, http
 from kube.waiting import wait_for
 from ledger import Ledger, request, span
 from otelcol import OTELCOL, Collector, Config
 from tls_secret import secret
+from tokens import new_token
 
 pytestmark = [
     pytest.mark.long,
@@ -66,9 +67,7 @@ class SecureClew(Clew):
         self.headers = {"Authorization": f"Bearer {self.new_token('test', 'read,monitor')}", "X-Scope-OrgID": TENANT}
 
     def new_token(self, name: str, rights: str) -> str:
-        done = run_clew("token", "new", name, "--rights", rights, "--tenants", TENANT, f"--file={self.dir}/access.yaml")
-        assert done.returncode == 0, done.stderr
-        return done.stdout.strip()
+        return new_token(self.dir / "access.yaml", name, "--rights", rights, "--tenants", TENANT)
 
     def get(self, path: str, headers: dict[str, str] | None = None, timeout: float = REQUEST_TIMEOUT,
             **parameters: Any) -> Answer:

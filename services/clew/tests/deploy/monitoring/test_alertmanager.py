@@ -1,11 +1,10 @@
 """An SLO whose budget burns, told to a real Alertmanager."""
 
 import datetime
-import json
 import time
 
 from cluster import wait_until
-from harness import http as call
+from otlp_json import send_spans
 from proxy import Proxy
 
 OK, ERROR = 0, 2
@@ -18,11 +17,7 @@ def send(server, first, count, status, seconds_ago=0, tenant="single-tenant"):
     ids = [f"{number:032x}" for number in range(first, first + count)]
     spans = [{"traceId": id, "spanId": id[16:], "name": "POST /order", "kind": 2, "status": {"code": status},
               "startTimeUnixNano": str(start), "endTimeUnixNano": str(start + 1_000_000)} for id in ids]
-    resource = {"attributes": [{"key": "service.name", "value": {"stringValue": "shop"}}]}
-    body = {"resourceSpans": [{"resource": resource, "scopeSpans": [{"spans": spans}]}]}
-    answer = call("POST", server.otlp_http, json.dumps(body).encode(),
-                  {"content-type": "application/json", "X-Scope-OrgID": tenant})
-    assert answer.status == 200, answer
+    send_spans(server.as_tenant(tenant), spans)
     return ids
 
 

@@ -11,9 +11,9 @@ from collections.abc import Callable
 import pytest
 
 from cluster import Cluster, wait_until
-from harness import Clew, clean_env
+from harness import LOADTEST, Clew, clean_env
+from loadtest_command import needs_loadtest
 
-LOADTEST = os.environ.get("CLEW_LOADTEST", "")
 SERVICES = os.environ.get("DRILL_SERVICES", "20")
 RATE = os.environ.get("DRILL_RATE", "100")
 # The time that the sender gets to catch up with the present.
@@ -24,7 +24,7 @@ CULPRIT = "checkout"
 
 
 @pytest.mark.long
-@pytest.mark.skipif(not LOADTEST, reason="CLEW_LOADTEST names the load test")
+@needs_loadtest
 def test_a_slow_service_is_one_incident_although_its_watcher_is_killed(
     start: Callable[..., Clew], alertmanager: str, pager: tuple[list[dict], int]
 ) -> None:

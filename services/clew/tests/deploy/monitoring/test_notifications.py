@@ -20,10 +20,6 @@ ACCEPT = [(200, {}, b"ok")] * 20
 ACCEPT_WITH_XML = [(200, {"Content-Type": "text/xml"}, b'<?xml version="1.0"?><Response><Id>7</Id></Response>')] * 20
 
 
-def bodies(webhook: Proxy) -> list[dict]:
-    return [json.loads(body) for _, _, body in webhook.requests]
-
-
 def test_every_receiver_learns_of_an_incident_and_its_end_once(
     start: Callable[..., Clew], alertmanager: str, pager: tuple[list[dict], int]
 ) -> None:
@@ -44,7 +40,7 @@ def test_every_receiver_learns_of_an_incident_and_its_end_once(
 
         assert (alerts[0]["labels"], alerts[0]["generatorURL"]) == ({**labels, "sequence": "1"}, link)
         assert "POST /checkout" in alerts[0]["annotations"]["description"]
-        opened = bodies(webhook)[1]
+        opened = webhook.bodies()[1]
         assert (opened["labels"], opened["link"]) == (labels, link)
         for spans_link in (opened["spans_link"], alerts[0]["annotations"]["spans"]):
             page, _, query = spans_link.partition("?")
@@ -54,7 +50,7 @@ def test_every_receiver_learns_of_an_incident_and_its_end_once(
             assert page == "https://clew.example/#/search"
             assert measure(server, figure) == measure(server, figure | {"q": of_cause}) > 0
         assert MARKUP in opened["verdict"] and f"{opened['requests_hit']} requests were hit" in opened["impact"]
-        [message] = bodies(slack)
+        [message] = slack.bodies()
         *plain, button = (block["text"] for block in message["blocks"])
         assert {text["type"] for text in plain} == {"plain_text"} and "&lt;!channel&gt;" in plain[0]["text"]
         assert "fix.example" in plain[0]["text"] and "://" not in json.dumps(plain)
@@ -71,10 +67,10 @@ def test_every_receiver_learns_of_an_incident_and_its_end_once(
         assert http("POST", f"{server.url}/api/incidents/{incident['id']}/accept").status == 204
         wait_until(lambda: len(alerts) > 1 and len(slack.requests) > 1 and len(webhook.requests) > 2, "the end")
     assert [alert["status"] for alert in alerts] == ["firing", "resolved"]
-    assert "accepted as the new normal" in bodies(slack)[1]["text"]
-    assert [body["event"] for body in bodies(webhook)] == ["opened", "opened", "accepted"]
+    assert "accepted as the new normal" in slack.bodies()[1]["text"]
+    assert [body["event"] for body in webhook.bodies()] == ["opened", "opened", "accepted"]
     keys = [headers["Idempotency-Key"] for _, headers, _ in webhook.requests]
-    assert keys == [body["key"] for body in bodies(webhook)] and keys[0] == keys[1] != keys[2]
+    assert keys == [body["key"] for body in webhook.bodies()] and keys[0] == keys[1] != keys[2]
     assert (webhook.requests[0][1]["Authorization"], slack.requests[0][1]["Authorization"]) == ("Bearer canary", None)
 
 
@@ -87,10 +83,10 @@ def test_the_settings_for_a_single_receiver_keep_a_ticket_a_ticket(start: Callab
         slo = {"service": "orders", "environment": "staging", "target": 99.9}
         assert http("PUT", f"{server.url}/api/slos/orders", json.dumps(slo).encode(), server.headers).status == 200
         wait_until(lambda: all(each.requests for each in (incidents, slos, webhook, slack)), "the tickets")
-    for alerts in (bodies(incidents)[0], bodies(slos)[0], bodies(webhook)):
+    for alerts in (incidents.bodies()[0], slos.bodies()[0], webhook.bodies()):
         labels = [alert["labels"] for alert in alerts]
         assert {(each["severity"], each.get("owner")) for each in labels} == {("ticket", "checkout")}
-    assert "severity: ticket" in bodies(slack)[0]["text"]
+    assert "severity: ticket" in slack.bodies()[0]["text"]
 
 
 def test_each_receiver_gets_only_its_own_incidents_and_a_muted_one_reaches_none(
@@ -113,7 +109,7 @@ def test_each_receiver_gets_only_its_own_incidents_and_a_muted_one_reaches_none(
             return response.json()
 
         def told(webhook: Proxy) -> list[tuple[str, str]]:
-            return sorted((body["labels"]["service"], body["event"]) for body in bodies(webhook) if "incident" in body)
+            return sorted((body["labels"]["service"], body["event"]) for body in webhook.bodies() if "incident" in body)
 
         def settle() -> None:
             rounds = server.metric("clew_querier_notification_rounds_total") + 1
@@ -135,17 +131,17 @@ def test_each_receiver_gets_only_its_own_incidents_and_a_muted_one_reaches_none(
         assert sorted((each["labels"]["service"], each["labels"]["owner"]) for each in known) == [
             ("orders", "checkout"), ("search", "discovery")]
         assert (told(checkout), told(tickets)) == ([("orders", "opened")], [("mail", "opened")])
-        assert bodies(tickets)[0]["labels"]["severity"] == "ticket"
+        assert tickets.bodies()[0]["labels"]["severity"] == "ticket"
 
         [search] = list_incidents(a, owner="discovery")
         post("/api/mutes", {"filter": {"incident": search["id"]}, "until_worse": True})
         wait_until(lambda: len(http("GET", f"{alertmanager}/api/v2/alerts").json()) == 1, "a resolved alert")
         for service in ("orders", "cart"):
             post(f"/api/slos/{service}", {"service": service, "environment": "production", "target": 99.9}, "PUT")
-        wait_until(lambda: any("slo" in body for body in bodies(checkout)), "the alert of an SLO")
+        wait_until(lambda: any("slo" in body for body in checkout.bodies()), "the alert of an SLO")
         rounds = server.metric("clew_querier_slo_evaluations_total") + 1
         wait_until(lambda: server.metric("clew_querier_slo_evaluations_total") > rounds, "a whole evaluation")
-        assert [(body["slo"], body["labels"]["owner"]) for body in bodies(checkout)
+        assert [(body["slo"], body["labels"]["owner"]) for body in checkout.bodies()
                 if "slo" in body and body["labels"]["severity"] == "page"] == [("orders", "checkout")]
 
         assert http("DELETE", f"{server.url}/api/mutes/{rule['id']}", headers=a.headers).status == 204

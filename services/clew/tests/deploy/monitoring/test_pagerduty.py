@@ -13,10 +13,6 @@ from watched_service import WatchedService, accept, list_incidents
 ACCEPT = [(202, {}, b"{}")] * 20
 
 
-def bodies(receiver: Proxy) -> list[dict]:
-    return [json.loads(body) for _, _, body in receiver.requests]
-
-
 def receivers(*given: dict) -> str:
     return f"querier.incidents.receivers={json.dumps(given)}"
 
@@ -38,7 +34,7 @@ def test_tickets_are_only_sent_on_request(start: Callable[..., Clew]) -> None:
         WatchedService("staging").send(server, range(35, 59), failing=range(53, 59))
         wait_until(lambda: both.requests, "the ticket")
         wait_notified(server)
-        assert bodies(both)[0]["payload"]["severity"] == "warning" and not default.requests
+        assert both.bodies()[0]["payload"]["severity"] == "warning" and not default.requests
 
 
 def test_an_incident_keeps_its_key_through_a_change_and_a_restart(start: Callable[..., Clew]) -> None:
@@ -57,9 +53,9 @@ def test_an_incident_keeps_its_key_through_a_change_and_a_restart(start: Callabl
         assert server.stop() == 0
         server.start()
         assert accept(server, incident).status == 204
-        wait_until(lambda: bodies(proxy)[-1]["event_action"] == "resolve", "the end")
+        wait_until(lambda: proxy.bodies()[-1]["event_action"] == "resolve", "the end")
         wait_notified(server)
-        events = bodies(proxy)
+        events = proxy.bodies()
         assert len({event["dedup_key"] for event in events}) == 1, events
         assert [event["event_action"] for event in events].count("resolve") == 1
 
@@ -87,7 +83,7 @@ def test_the_alerts_of_slos_are_neither_repeated_nor_left_open_by_a_restart(
         wait_evaluated(server)
 
     def events() -> list[tuple[str, str]]:
-        return [(body["slo"], body["status"]) for body in bodies(webhook)]
+        return [(body["slo"], body["status"]) for body in webhook.bodies()]
 
     with Proxy("", ACCEPT) as pager, Proxy("", ACCEPT) as webhook:
         define()
@@ -101,9 +97,9 @@ def test_the_alerts_of_slos_are_neither_repeated_nor_left_open_by_a_restart(
         assert events()[2:] == [("a", "resolved")]
         restart_with()
         assert events()[3:] == [("b", "resolved")]
-    assert bodies(webhook)[2]["headline"] == "orders: the error budget of a is burning too fast"
-    keys = [event["dedup_key"] for event in bodies(pager)]
-    assert [event["event_action"] for event in bodies(pager)] == ["trigger", "trigger", "resolve", "resolve"]
+    assert webhook.bodies()[2]["headline"] == "orders: the error budget of a is burning too fast"
+    keys = [event["dedup_key"] for event in pager.bodies()]
+    assert [event["event_action"] for event in pager.bodies()] == ["trigger", "trigger", "resolve", "resolve"]
     assert keys[:2] == keys[2:]
 
 
@@ -120,7 +116,7 @@ def test_a_card_has_a_preview_and_a_test_says_what_it_proves(start: Callable[...
     with Proxy("", ACCEPT) as teams:
         server = start(receivers({"name": "chat", "teams_url": teams.url}))
         done = run_clew("receivers", "test", "--url", server.url)
-        [message] = bodies(teams)
+        [message] = teams.bodies()
     card = message["attachments"][0]["content"]
     assert {message["summary"], card["fallbackText"], card["speak"]} == {"Test notification from Clew"}
     assert done.returncode == 0 and "does not prove a card" in done.stdout

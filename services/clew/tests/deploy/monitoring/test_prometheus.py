@@ -3,21 +3,18 @@ links ask for has the same answer."""
 
 import bisect
 import collections
-import contextlib
 import json
 import math
 import random
-import shutil
-import subprocess
 import time
 import urllib.parse
 
 import pytest
 
-from cluster import wait_until
-from harness import clean_env, free_ports, http
+from harness import http
+from otlp_json import post
+from prometheus_server import PROMETHEUS, PROMTOOL, backfilled_prometheus
 
-PROMETHEUS, PROMTOOL = shutil.which("prometheus"), shutil.which("promtool")
 pytestmark = pytest.mark.skipif(
     PROMETHEUS is None or PROMTOOL is None,
     reason="prometheus is not installed (Debian: apt-get install prometheus)")
@@ -148,30 +145,11 @@ def both(start, tmp_path_factory):
     for trace in traces:
         counters.count(trace)
     counters.write(folder / "metrics")
-    done = subprocess.run([PROMTOOL, "tsdb", "create-blocks-from", "openmetrics", folder / "metrics",
-                           folder / "data"], capture_output=True, text=True, check=False)
-    assert done.returncode == 0, done.stdout + done.stderr
     clew = start()
     for first in range(0, len(traces), 200):
-        answer = http("POST", clew.otlp_http, json.dumps(otlp(traces[first:first + 200])).encode(),
-                      {"content-type": "application/json"})
-        assert answer.status == 200, answer
-    (folder / "config.yaml").write_text("{}")
-    (port,) = free_ports(1)
-    with open(folder / "log", "ab") as log:
-        process = subprocess.Popen(
-            [PROMETHEUS, f"--config.file={folder}/config.yaml", f"--storage.tsdb.path={folder}/data",
-             f"--web.listen-address=127.0.0.1:{port}"], stdout=log, stderr=log, env=clean_env())
-    prometheus = f"http://127.0.0.1:{port}"
-    try:
-        def is_ready():
-            with contextlib.suppress(OSError):
-                return http("GET", f"{prometheus}/-/ready").status == 200
-        wait_until(is_ready, "Prometheus")
+        post(clew, clew.otlp_http, otlp(traces[first:first + 200]))
+    with backfilled_prometheus(folder) as prometheus:
         yield clew, prometheus
-    finally:
-        process.kill()
-        process.wait(30)
 
 
 def ask(url, path, **form):

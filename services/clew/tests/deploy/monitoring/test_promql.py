@@ -6,23 +6,21 @@ Prometheus 3 has is tested in libs/query/promql/tests/promql/functions.rs.
 """
 
 import collections
-import contextlib
 import itertools
 import json
 import math
 import random
-import shutil
-import subprocess
 import time
 import urllib.parse
 
 import pytest
 
 from cluster import wait_until
-from harness import clean_env, free_ports, http
+from harness import http
 from matrix import with_sample
+from otlp_json import post
+from prometheus_server import PROMETHEUS, PROMTOOL, backfilled_prometheus
 
-PROMETHEUS, PROMTOOL = shutil.which("prometheus"), shutil.which("promtool")
 pytestmark = pytest.mark.skipif(
     PROMETHEUS is None or PROMTOOL is None,
     reason="prometheus is not installed (Debian: apt-get install prometheus)")
@@ -88,27 +86,10 @@ def apis(start, tmp_path_factory):
     """The APIs of Clew and of a Prometheus with the same traffic."""
     directory, spans = tmp_path_factory.mktemp("promql"), traffic()
     (directory / "metrics").write_text(openmetrics(spans))
-    subprocess.run([PROMTOOL, "tsdb", "create-blocks-from", "openmetrics", directory / "metrics", directory / "data"],
-                   capture_output=True, check=True)
     clew = start()
-    answer = http("POST", clew.otlp_http, json.dumps(otlp(spans)).encode(), {"content-type": "application/json"})
-    assert answer.status == 200, answer
-    (directory / "config.yaml").write_text("{}")
-    (port,) = free_ports(1)
-    with open(directory / "log", "ab") as log:
-        process = subprocess.Popen(
-            [PROMETHEUS, f"--config.file={directory}/config.yaml", f"--storage.tsdb.path={directory}/data",
-             f"--web.listen-address=127.0.0.1:{port}", "--web.enable-remote-write-receiver"],
-            stdout=log, stderr=log, env=clean_env())
-    try:
-        def is_ready():
-            with contextlib.suppress(OSError):
-                return http("GET", f"http://127.0.0.1:{port}/-/ready").status == 200
-        wait_until(is_ready, "Prometheus")
-        yield f"{clew.url}/prometheus/api/v1", f"http://127.0.0.1:{port}/api/v1"
-    finally:
-        process.kill()
-        process.wait(30)
+    post(clew, clew.otlp_http, otlp(spans))
+    with backfilled_prometheus(directory, "--web.enable-remote-write-receiver") as prometheus:
+        yield f"{clew.url}/prometheus/api/v1", f"{prometheus}/api/v1"
 
 
 ABBREVIATIONS = {
@@ -315,8 +296,7 @@ def test_remote_write_sends_the_names_of_the_connector_by_setting(apis, start):
         clew = start(f"querier.remote_write.url={prometheus}/write", f"querier.remote_write.connector_names={is_on}")
         wait_until(lambda clew=clew: "by remote write" in clew.log_text(), "the start of remote write")
         spans = [Span(service, "GET /", (int(time.time()) - START) // 60, 20)] * 3
-        answer = http("POST", clew.otlp_http, json.dumps(otlp(spans)).encode(), {"content-type": "application/json"})
-        assert answer.status == 200, answer
+        post(clew, clew.otlp_http, otlp(spans))
 
     def totals(query):
         return sorted(samples(request(prometheus, "query", query))[1].values())

@@ -21,10 +21,6 @@ ROUTING_KEY = "canary" + "0" * 26
 END = "2100-01-01T00:00:00Z"
 
 
-def bodies(webhook: Proxy) -> list[dict]:
-    return [json.loads(body) for _, _, body in webhook.requests]
-
-
 def with_receivers(*receivers: dict) -> str:
     return f"querier.incidents.receivers={json.dumps(receivers)}"
 
@@ -46,19 +42,19 @@ def test_pagerduty_and_teams_learn_of_an_incident_and_its_end(start: Callable[..
         wait_until(lambda: len(pagerduty.requests) > 1 and teams.requests, "the notifications")
         [incident] = list_incidents(server)
         link = f"https://clew.example/#/incidents/{incident['id']}"
-        trigger = bodies(pagerduty)[1]
+        trigger = pagerduty.bodies()[1]
         assert (trigger["routing_key"], trigger["event_action"]) == (ROUTING_KEY, "trigger")
         assert (trigger["payload"]["severity"], trigger["payload"]["source"]) == ("critical", "payments")
         assert trigger["links"][0]["href"] == link and "<" not in trigger["payload"]["summary"]
 
-        card = bodies(teams)[0]["attachments"][0]["content"]
+        card = teams.bodies()[0]["attachments"][0]["content"]
         runs = [run for block in card["body"] for run in block["inlines"]]
         assert {run["type"] for run in runs} == {"TextRun"} and "://" not in json.dumps(runs)
         assert "<!channel>" in runs[0]["text"] and card["actions"][0]["url"] == link
 
         assert accept(server, incident).status == 204
         resolve = {"routing_key": ROUTING_KEY, "event_action": "resolve", "dedup_key": trigger["dedup_key"]}
-        wait_until(lambda: resolve in bodies(pagerduty) and len(teams.requests) > 1, "the end")
+        wait_until(lambda: resolve in pagerduty.bodies() and len(teams.requests) > 1, "the end")
     assert "cannot notify a webhook" in server.log_text()
     assert "canary" not in server.log_text() + server.get("/status/config").text + server.get("/api/receivers").text
 
@@ -74,7 +70,7 @@ def test_a_test_notification_reaches_one_receiver_or_all(start: Callable[..., Cl
             {"name": "foreign", "webhook_url": webhook.url, "tenants": ["other"]}))
         one = command(server, "receivers", "test", "pager")
         assert (one.returncode, one.stdout) == (0, "pager: accepted\n"), one
-        trigger, resolve = bodies(pagerduty)
+        trigger, resolve = pagerduty.bodies()
         assert trigger["payload"]["summary"] == "Test notification from Clew"
         assert (resolve["event_action"], resolve["dedup_key"]) == ("resolve", trigger["dedup_key"])
         assert [send(server, "/api/receivers/test", {"name": name}).status for name in ("foreign", None)] == [404, 404]
@@ -85,9 +81,9 @@ def test_a_test_notification_reaches_one_receiver_or_all(start: Callable[..., Cl
         *accepted, failed = every.stdout.splitlines()
         assert (every.returncode, accepted) == (1, ["pager: accepted", "on-call: accepted", "program: accepted"])
         assert failed.startswith("chat: failed: 404") and "canary" not in failed
-        [[alert]] = bodies(alertmanager)
+        [[alert]] = alertmanager.bodies()
         assert alert["labels"]["alertname"] == "TestNotification" and alert["endsAt"] > alert["startsAt"]
-        assert [body["event"] for body in bodies(webhook)] == ["test"]
+        assert [body["event"] for body in webhook.bodies()] == ["test"]
 
 
 def test_filters_that_match_nothing_are_warned_of(start: Callable[..., Clew], tmp_path: Path) -> None:
@@ -148,7 +144,7 @@ def test_a_burn_reaches_the_present_owner_once(start: Callable[..., Clew]) -> No
         wait_until(lambda: present.requests, "the alert")
         rounds = server.metric("clew_querier_slo_evaluations_total") + 1
         wait_until(lambda: server.metric("clew_querier_slo_evaluations_total") > rounds, "a whole evaluation")
-        assert [(body["slo"], body["labels"]["severity"]) for body in bodies(present)] == [("orders", "page")]
+        assert [(body["slo"], body["labels"]["severity"]) for body in present.bodies()] == [("orders", "page")]
         assert not former.requests
         assert server.log_text().count("no receiver takes the page of an SLO") == 1
 

@@ -1,13 +1,13 @@
 """Metrics from spans in a real Prometheus: nothing is lost or counted twice, whatever stops in between."""
 
-import json
 import time
 
 import pytest
 
 from cluster import wait_until
-from harness import http
-from remote_write import PATIENCE, PROMETHEUS, Receiver
+from otlp_json import send_spans
+from prometheus_server import PROMETHEUS
+from remote_write import PATIENCE, Receiver
 
 pytestmark = pytest.mark.skipif(
     PROMETHEUS is None, reason="prometheus is not installed (Debian: apt-get install prometheus)")
@@ -27,10 +27,7 @@ def send(server, first, count):
     spans = [{"traceId": f"{number:032x}", "spanId": f"{number:016x}", "name": f"GET /{number}", "kind": 2,
               "startTimeUnixNano": str(start), "endTimeUnixNano": str(start + 1_000_000)}
              for number in range(first, first + count)]
-    resource = {"attributes": [{"key": "service.name", "value": {"stringValue": "shop"}}]}
-    body = {"resourceSpans": [{"resource": resource, "scopeSpans": [{"spans": spans}]}]}
-    answer = http("POST", server.otlp_http, json.dumps(body).encode(), {"content-type": "application/json"})
-    assert answer.status == 200, answer
+    send_spans(server, spans)
 
 
 @pytest.mark.long

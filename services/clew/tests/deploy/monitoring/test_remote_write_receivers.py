@@ -1,6 +1,5 @@
 """Several clusters that write to one real Prometheus. They run side by side, because each sends once a minute."""
 
-import json
 import time
 import types
 
@@ -8,8 +7,10 @@ import pytest
 
 from cluster import wait_until
 from harness import http
+from otlp_json import send_spans
+from prometheus_server import PROMETHEUS
 from proxy import Proxy
-from remote_write import PATIENCE, PROMETHEUS, Receiver
+from remote_write import PATIENCE, Receiver
 
 pytestmark = pytest.mark.skipif(
     PROMETHEUS is None, reason="prometheus is not installed (Debian: apt-get install prometheus)")
@@ -30,12 +31,7 @@ def send(server, names, tenant="single-tenant", seconds=0):
     spans = [{"traceId": f"{number:032x}", "spanId": f"{number:016x}", "name": name, "kind": 2,
               "startTimeUnixNano": str(start - seconds * 10**9), "endTimeUnixNano": str(start + 1_000_000)}
              for number, name in enumerate(names, 1)]
-    resource = {"attributes": [{"key": "service.name", "value": {"stringValue": "shop"}},
-                               {"key": "region", "value": {"stringValue": "eu"}}]}
-    body = json.dumps({"resourceSpans": [{"resource": resource, "scopeSpans": [{"spans": spans}]}]})
-    answer = http("POST", server.otlp_http, body.encode(),
-                  {"content-type": "application/json", "X-Scope-OrgID": tenant})
-    assert answer.status == 200, answer
+    send_spans(server.as_tenant(tenant), spans, resource={"region": "eu"})
 
 
 @pytest.fixture(scope="module")

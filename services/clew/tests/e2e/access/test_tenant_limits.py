@@ -8,9 +8,9 @@ import grpc
 import pytest
 
 import streaming
-from harness import http, run_clew
+from harness import eventually, http, run_clew
 from ledger import request, span
-from tenant_limits import eventually, limit
+from tenant_limits import limit
 
 HASH_KEY = "0123456789abcdef"
 

@@ -438,9 +438,8 @@ def test_other_parameters_are_no_tags_beside_a_range(server):
 
 
 def scopes(server, **parameters):
-    answer = server.get("/api/v2/search/tags", **parameters)
-    assert answer.status == 200, answer
-    found = {scope["name"]: scope["tags"] for scope in answer.json()["scopes"]}
+    answer = server.get_json("/api/v2/search/tags", **parameters)
+    found = {scope["name"]: scope["tags"] for scope in answer["scopes"]}
     assert all(len(tags) == len(set(tags)) for tags in found.values())
     return {name: set(tags) for name, tags in found.items()}
 
@@ -685,9 +684,7 @@ def test_values_are_cut_off_at_a_million_bytes(clew):
         if part == 1:
             server.flush()
     for path in ["/api/v2/search/tag/span.big/values", "/api/search/tag/big/values"]:
-        answer = server.get(path)
-        assert answer.status == 200
-        count = len(answer.json()["tagValues"])
+        count = len(server.get_json(path)["tagValues"])
         assert 900 <= count <= 1_000, count
 
 

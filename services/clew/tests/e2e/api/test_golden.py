@@ -10,6 +10,7 @@ import pytest
 
 from cluster import wait_until
 from harness import http, run_clew
+from otlp_json import key_values
 from repository import TESTS
 
 GOLDEN = TESTS / "golden"
@@ -37,11 +38,6 @@ def trace_id(number):
 NORMAL, SLOW, FAILED = trace_id(601), trace_id(1203), trace_id(1204)
 
 
-def attributes(values):
-    kinds = {str: "stringValue", int: "intValue", float: "doubleValue", bool: "boolValue"}
-    return [{"key": key, "value": {kinds[type(value)]: value}} for key, value in values.items()]
-
-
 def request(number):
     """One a second. From the onset, a new version of `cart` is slow, calls `tax`, and fails for some users."""
     start = ONSET - 1201 + number
@@ -52,16 +48,16 @@ def request(number):
     def span(service, depth, name, kind, values, **fields):
         begin = start * 10**9 + depth * 1_250_000
         resource = {"service.name": service, "service.version": "2.0" if is_new and service == "cart" else "1.0"}
-        return {"resource": {"attributes": attributes(resource)}, "scopeSpans": [{"spans": [{
+        return {"resource": {"attributes": key_values(resource)}, "scopeSpans": [{"spans": [{
             "traceId": trace_id(number), "spanId": f"{depth + 1:016x}", "name": name, "kind": kind,
-            "parentSpanId": f"{depth:016x}" if depth else "", "attributes": attributes(values),
+            "parentSpanId": f"{depth:016x}" if depth else "", "attributes": key_values(values),
             "startTimeUnixNano": str(begin),
             "endTimeUnixNano": str(begin + ((millis if depth < 3 else 14) - 3 * depth) * 10**6),
             "status": {"code": 2} if fails and depth < 3 else {}, **fields,
         }]}]}
 
     exception = {"exception.type": "LockError", "exception.message": f"cart {number} is locked"}
-    event = {"name": "exception", "timeUnixNano": str(start * 10**9 + 5_000_001), "attributes": attributes(exception)}
+    event = {"name": "exception", "timeUnixNano": str(start * 10**9 + 5_000_001), "attributes": key_values(exception)}
     spans = [
         span("shop", 0, "POST /cart", 2, {"items": number % 3, "ratio": 0.5, "guest": number % 4 == 0}),
         span("shop", 1, "add", 3, {} if is_new else {"cached": True}),

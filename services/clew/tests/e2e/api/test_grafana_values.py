@@ -4,10 +4,10 @@ import math
 import time
 
 import pytest
-from opentelemetry.proto.common.v1.common_pb2 import AnyValue
 
+from dataset import any_value
 from grafana import GRAFANA
-from ledger import Ledger, attribute, request, span
+from ledger import Ledger, request, span
 
 # The values in two traces, and the type and the values that Grafana gets.
 COLUMNS = {
@@ -22,14 +22,6 @@ COLUMNS = {
     "ratio": ([math.nan, 0.5], "stringValue", ["NaN", "0.5"]),
     "flag": ([True, False], "boolValue", [True, False]),
 }
-
-
-def any_value(value):
-    if isinstance(value, list):
-        return AnyValue(array_value={"values": [any_value(each) for each in value]})
-    if isinstance(value, dict):
-        return AnyValue(kvlist_value={"values": [{"key": key, "value": any_value(value[key])} for key in value]})
-    return AnyValue(bytes_value=value) if isinstance(value, bytes) else attribute("", value).value
 
 
 @pytest.fixture(scope="module")

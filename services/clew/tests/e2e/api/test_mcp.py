@@ -14,6 +14,7 @@ from assistant import Assistant, next_offset
 from cluster import wait_until
 from demo_data import DEMO_CAUSES, load_demo
 from harness import http
+from otlp_json import key_values
 from tokens import bearer, new_token
 
 SERVICES = 1_000
@@ -31,10 +32,6 @@ TOOLS = {
 }
 
 
-def attributes(values):
-    return [{"key": key, "value": {"stringValue": value}} for key, value in values.items()]
-
-
 @functools.cache
 def start_nanos():
     """A recent whole minute. It is taken on first use, because tests may run long after they are collected."""
@@ -46,7 +43,7 @@ def span(trace, number, service, name, parent=0, start=0, millis=1, kind=2, erro
     return service, {
         "traceId": trace, "spanId": f"{number:016x}", "parentSpanId": f"{parent:016x}" if parent else "",
         "name": name, "kind": kind, "startTimeUnixNano": begin, "endTimeUnixNano": begin + millis * 10**6,
-        "status": {"code": 2, "message": error} if error else {}, "attributes": attributes(values or {}),
+        "status": {"code": 2, "message": error} if error else {}, "attributes": key_values(values or {}),
     }
 
 
@@ -97,7 +94,7 @@ def assistant(server, tokens):
     for service, each in fleet():
         by_service.setdefault(service, []).append(each)
     body = {"resourceSpans": [
-        {"resource": {"attributes": attributes({"service.name": service})}, "scopeSpans": [{"spans": spans}]}
+        {"resource": {"attributes": key_values({"service.name": service})}, "scopeSpans": [{"spans": spans}]}
         for service, spans in by_service.items()
     ]}
     headers = {**tokens["writer"], "X-Scope-OrgID": "fleet", "Content-Type": "application/json"}

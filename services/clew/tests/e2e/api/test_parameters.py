@@ -8,10 +8,9 @@ from datetime import datetime
 import pytest
 
 from cluster import wait_until
-from harness import http, run_clew
-from ledger import Ledger, request, span
+from harness import http, run_checked, run_clew
+from ledger import SECOND, Ledger, request, span
 
-SECOND = 10**9
 COUNT = "{} | count_over_time()"
 # The minutes before now at which traces fail. The ranges of the tests have those in the middle.
 AGES = [200, 125, 120, 115, 30]
@@ -38,9 +37,7 @@ def tenant_of(server):
 
 
 def run(server, *arguments, code=0):
-    done = run_clew(*arguments, env={"CLEW_URL": server.url, "CLEW_TENANT": tenant_of(server)})
-    assert done.returncode == code, done
-    return done
+    return run_checked(*arguments, env={"CLEW_URL": server.url, "CLEW_TENANT": tenant_of(server)}, code=code)
 
 
 @pytest.fixture

@@ -11,9 +11,10 @@ import pytest
 
 from harness import Clew, run_clew
 from json_requests import send
+from ledger import CLIENT
 from repository import TESTS
 from scoped_services import REQUESTS, SERVICES, markers_in, send_services
-from service_hour import CLIENT, Hour
+from service_hour import Hour
 
 Scope = dict[str, str]
 BY_NAME = "{} | count_over_time() by (name)"

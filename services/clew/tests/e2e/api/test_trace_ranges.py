@@ -4,9 +4,7 @@ import json
 import time
 
 from harness import Clew, http
-from ledger import Ledger, request, span
-
-SECOND = 10**9
+from ledger import SECOND, Ledger, request, span
 
 
 def test_a_range_that_covers_a_part_of_a_trace_returns_all_of_it(server: Clew) -> None:

@@ -9,7 +9,7 @@ import socket
 import pytest
 
 from cluster import Cluster, ClusterLedger, Load, wait_until, when_complete
-from harness import http, run_clew
+from harness import http, run_checked, run_clew
 from span_counts import counted
 
 SETTINGS = ["metastore.shards=6", "ingester.flush.spans_max=2000", "ingester.flush.age_max=5s"]
@@ -164,8 +164,7 @@ def test_nodes_come_and_go_under_load(cluster):
             "replicas on the new nodes")
         cluster.wait_healthy()
         load.let_flow()
-        grown = run_clew("cluster", "shards", "9", "--addr", cluster.nodes[0].rpc_addr)
-        assert grown.returncode == 0, grown
+        run_checked("cluster", "shards", "9", "--addr", cluster.nodes[0].rpc_addr)
         wait_until(lambda: len(cluster.status()["shards"]) == 9, "nine shards")
         cluster.wait_healthy()
         load.let_flow()

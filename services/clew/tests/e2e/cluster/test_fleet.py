@@ -1,26 +1,17 @@
 """Span metrics, the service map and SLOs stay exact and cheap with many services."""
 
 import json
-import os
-import subprocess
 
 import pytest
 
-from harness import BINARY, clean_env
+from harness import BINARY
+from loadtest_command import needs_loadtest, run_loadtest
 
-LOADTEST = os.environ.get("CLEW_LOADTEST", "")
-
-pytestmark = pytest.mark.skipif(not LOADTEST, reason="CLEW_LOADTEST names the load test")
+pytestmark = needs_loadtest
 
 
 def fleet(tmp_path, *arguments, exit_code=0):
-    """Runs `clew-loadtest fleet`, and returns its report."""
-    report = tmp_path / "report.json"
-    report.unlink(missing_ok=True)
-    command = [LOADTEST, "fleet", *map(str, arguments), "--json", report, "--quiet"]
-    done = subprocess.run(command, env=clean_env(), timeout=1200, capture_output=True, text=True, check=False)
-    assert done.returncode == exit_code, done.stdout + done.stderr
-    return json.loads(report.read_text())
+    return run_loadtest(tmp_path, "fleet", *arguments, exit_code=exit_code)
 
 
 @pytest.mark.long

@@ -2,18 +2,16 @@
 
 import contextlib
 import json
-from collections.abc import Callable
 
 import pytest
 
 import browser
 from cluster import Cluster, ClusterLedger, wait_until
 from faulty_store import FaultyStore
-from harness import Clew, http, run_clew
+from harness import Clew, Start, http, run_clew
 from stores import moto, s3_settings
 from verdicts import VerdictChecker, fetch_verdict, is_down, is_healthy, lacks, runbooks
 
-Start = Callable[..., Clew]
 # Requests give up soon when there is no leader.
 IMPATIENT = ["metastore.shards=3", "metastore.timeout=2s", "distributor.leader_wait=1s", "querier.leader_wait=1s"]
 

@@ -1,27 +1,18 @@
 """The load test's own trials against the real binary, in their shortest form."""
 
 import itertools
-import json
-import os
-import subprocess
 
 import pytest
 
-from harness import BINARY, clean_env
+from harness import BINARY
+from loadtest_command import needs_loadtest, run_loadtest
 
-LOADTEST = os.environ.get("CLEW_LOADTEST", "")
-
-pytestmark = pytest.mark.skipif(not LOADTEST, reason="CLEW_LOADTEST names the load test")
+pytestmark = needs_loadtest
 
 
 def loadtest(tmp_path, *arguments, timeout=300):
     """One run against a server that it starts itself; its report."""
-    report = tmp_path / "report.json"
-    command = [LOADTEST, *arguments, "--server", BINARY, "--json", report, "--quiet"]
-    done = subprocess.run(command, env=clean_env(), timeout=timeout, capture_output=True,
-                          text=True, check=False)
-    assert done.returncode == 0, done.stdout + done.stderr
-    return json.loads(report.read_text())
+    return run_loadtest(tmp_path, *arguments, "--server", BINARY, timeout=timeout)
 
 
 def parts_of(name, figures):

@@ -9,7 +9,7 @@ import threading
 
 import pytest
 
-from harness import run_clew
+from harness import run_checked
 from ledger import Ledger
 
 
@@ -85,5 +85,4 @@ def test_a_flush_that_comes_too_late_and_is_registered_is_noticed(clew, bug):
         server.flush()
     ledger.verify()
     with noticed(bug):
-        checked = run_clew("fsck", "--addr", server.rpc_addr, "--data-dir", str(server.data))
-        assert checked.returncode == 0, checked
+        run_checked("fsck", "--addr", server.rpc_addr, "--data-dir", str(server.data))

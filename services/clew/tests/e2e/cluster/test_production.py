@@ -1,27 +1,14 @@
 """Answers equal the ledger when spans arrive as they do in production."""
 
 import json
-import os
-import subprocess
 
 import pytest
 
 from cluster import Cluster, wait_until
-from harness import BINARY, clean_env
+from harness import BINARY
+from loadtest_command import needs_loadtest, run_loadtest
 
-LOADTEST = os.environ.get("CLEW_LOADTEST", "")
-
-pytestmark = pytest.mark.skipif(not LOADTEST, reason="CLEW_LOADTEST names the load test")
-
-
-def loadtest(tmp_path, command, *arguments, exit_code=0):
-    """Runs `clew-loadtest`, and returns its report."""
-    report = tmp_path / "report.json"
-    report.unlink(missing_ok=True)
-    line = [LOADTEST, *command.split(), *arguments, "--json", report, "--quiet"]
-    done = subprocess.run(line, env=clean_env(), timeout=1200, capture_output=True, text=True, check=False)
-    assert done.returncode == exit_code, done.stdout + done.stderr
-    return json.loads(report.read_text())
+pytestmark = needs_loadtest
 
 
 def assert_exact(report, slos):
@@ -40,13 +27,13 @@ def test_back_dated_traffic_is_counted_exactly_and_a_wrong_ledger_is_noticed(ser
     tenant = f"X-Scope-OrgID={server.headers['x-scope-orgid']}"
     target = ["--ledger", ledger, "--query-url", server.url, "--header", tenant, "--sample", "10"]
     command = "run --profile production --services 10 --rate 200 --spread 6s --concurrent-traces 8"
-    report = loadtest(tmp_path, command, *target, "--otlp-url", f"http://{server.otlp_grpc}")
+    report = run_loadtest(tmp_path, *command.split(), *target, "--otlp-url", f"http://{server.otlp_grpc}")
     assert_exact(report, slos=20)
 
     sent = json.loads(ledger.read_text())
     sent["data_set"]["traces"] *= 2
     ledger.write_text(json.dumps(sent))
-    wrong = loadtest(tmp_path, "verify", *target, exit_code=1)["verified"]["findings"]["counts"]
+    wrong = run_loadtest(tmp_path, "verify", *target, exit_code=1)["verified"]["findings"]["counts"]
     assert set(report["verified"]["exact_counts"]) < set(wrong)
 
 
@@ -54,7 +41,7 @@ def test_back_dated_traffic_is_counted_exactly_and_a_wrong_ledger_is_noticed(ser
 @pytest.mark.xdist_group("load")
 def test_three_nodes_count_exactly_despite_crashes_and_added_shards(tmp_path):
     command = "soak --profile production --nodes 3 --add-shards 2 --services 50 --rate 100 --duration 90s --sample 50"
-    report = loadtest(tmp_path, command, "--server", BINARY, "--set", "metastore.shards=2")
+    report = run_loadtest(tmp_path, *command.split(), "--server", BINARY, "--set", "metastore.shards=2")
     assert len(report["crashes"]) == 2 and report["shards"] == [2, 4]
     assert_exact(report, slos=100)
 
@@ -72,8 +59,8 @@ def test_many_shards_count_exactly_in_heads_and_in_blocks(clew, tmp_path, nodes,
         entry, _, querier = cluster.nodes
     target = ["--ledger", tmp_path / "ledger.json", "--query-url", querier.url, "--sample", "10", "--timeout", "2m"]
     command = "run --profile production --services 10 --rate 200 --spread 20s --in-flight 16 --reads 0"
-    sent = loadtest(tmp_path, command, *target, "--otlp-url", f"http://{entry.otlp_grpc}")["sending"]["totals"]
+    sent = run_loadtest(tmp_path, *command.split(), *target, "--otlp-url", f"http://{entry.otlp_grpc}")["sending"]["totals"]
     wait_until(lambda: entry.flush() or True, "a flush")
-    verified = loadtest(tmp_path, "verify", *target)["verified"]
+    verified = run_loadtest(tmp_path, "verify", *target)["verified"]
     assert verified["closed"] and verified["spans"] == sent["spans_acked"] > 0
     assert all(verified["exact_counts"].values())

@@ -14,7 +14,7 @@ from opentelemetry.proto.collector.trace.v1 import trace_service_pb2_grpc
 
 from authority import Authority, Files
 from cluster import Cluster, ClusterLedger, Load, wait_until
-from harness import run_clew
+from harness import run_checked, run_clew
 from ledger import request, span
 
 SETTINGS = ["metastore.shards=6", "ingester.flush.spans_max=2000", "ingester.flush.age_max=5s"]
@@ -186,8 +186,7 @@ def test_public_ports_speak_tls(clew, authority, tmp_path):
     env = {"SSL_CERT_FILE": str(files.ca)}
     assert run_clew("health", "--url", url, env=env).returncode == 0
     otlp_url = f"https://127.0.0.1:{server.otlp_http_port}"
-    probed = run_clew("probe", "--once", "--query-url", url, "--otlp-url", otlp_url, env=env)
-    assert probed.returncode == 0, probed
+    run_checked("probe", "--once", "--query-url", url, "--otlp-url", otlp_url, env=env)
     for command in (["explain", "{ }", "--url", url], ["delete", "--list", "--url", url]):
         done = run_clew(*command, env=env)
         assert done.returncode == 0, (command, done)

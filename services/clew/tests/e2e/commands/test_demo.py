@@ -5,24 +5,21 @@ import pathlib
 import re
 import subprocess
 import time
-from collections.abc import Callable
 
 import pytest
 
 import browser
 from cluster import wait_until
 from demo_data import DEMO_CAUSES, load_demo
-from harness import BINARY, Clew, clean_env, http, run_clew
+from harness import BINARY, Clew, Start, clean_env, http, run_clew
 from repository import ROOT
 from watched_service import list_incidents, wait_judged
 
 README = (ROOT / "README.md").read_text()
 
-Starter = Callable[..., Clew]
-
 
 @pytest.fixture(scope="module")
-def process(clew_of_module: Starter) -> Clew:
+def process(clew_of_module: Start) -> Clew:
     return clew_of_module("multitenancy_enabled=true", "querier.leader_wait=25s")
 
 
@@ -92,7 +89,7 @@ def test_no_labels_overlap_on_the_map_of_the_demo(process: Clew) -> None:
     browser.runner("ui_map.mjs")("demo", process, tenant="demo")
 
 
-def test_its_own_server_gets_live_traffic_and_leaves_nothing_behind(clew: Starter, tmp_path: pathlib.Path) -> None:
+def test_its_own_server_gets_live_traffic_and_leaves_nothing_behind(clew: Start, tmp_path: pathlib.Path) -> None:
     own, other = clew(run=False), clew(run=False)
     addresses = ["--otlp-grpc-addr=127.0.0.1:0", "--otlp-http-addr=127.0.0.1:0", "--set=rpc_addr=127.0.0.1:0"]
     # These variables are meant for another cluster.
@@ -108,7 +105,7 @@ def test_its_own_server_gets_live_traffic_and_leaves_nothing_behind(clew: Starte
     assert not list(tmp_path.iterdir()) and not other.data.exists()
 
 
-def test_a_server_that_takes_nothing_is_explained(clew: Starter, process: Clew) -> None:
+def test_a_server_that_takes_nothing_is_explained(clew: Start, process: Clew) -> None:
     done = run_clew("demo", "--otlp-url", clew(run=False).otlp_http)
     assert done.returncode == 1 and "starts a server of its own" in done.stderr, done
     done = run_clew("demo", "--url", process.url)

@@ -11,7 +11,7 @@ import pytest
 
 import damage
 import trace_files
-from harness import BINARY, clean_env, http, run_clew
+from harness import BINARY, clean_env, http, run_checked, run_clew
 from ledger import Ledger, request, span
 
 HOSTILE = "a\x1b[2J\x9b\u202eb"
@@ -22,8 +22,7 @@ def test_a_deletion_counts_only_the_traces_that_are_stored(clew):
     assert Ledger(server).send(request([span(bytes.fromhex(stored), b"\x01" * 8)]))
 
     def delete(*ids, options=()):
-        done = run_clew("delete", "--url", server.url, *options, *(f"--trace-id={each}" for each in ids))
-        assert done.returncode == 0, done
+        done = run_checked("delete", "--url", server.url, *options, *(f"--trace-id={each}" for each in ids))
         return [line for line in done.stdout.splitlines() if not line.startswith("deletion ")]
 
     assert delete(unknown) == ["deleted 0 traces:", "not found: 1 trace"]

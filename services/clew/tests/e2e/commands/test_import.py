@@ -10,7 +10,7 @@ import pytest
 import zstandard
 
 import trace_files as files
-from harness import http, run_clew
+from harness import http, run_checked, run_clew
 from import_command import run_import
 from trace_files import dump, expected, stored
 
@@ -49,8 +49,7 @@ def test_json_gives_the_same_spans_however_it_was_saved(server, tmp_path, name):
     ids = {saved: next(IDS) for saved in SAVED_AS}
     for saved, encode in SAVED_AS.items():
         (tmp_path / saved).write_bytes(encode(files.TEXT_FORMATS[name](ids[saved])))
-    done = run_clew("import", "--url", server.url, *SAVED_AS, cwd=tmp_path)
-    assert done.returncode == 0, done.stderr
+    done = run_checked("import", "--url", server.url, *SAVED_AS, cwd=tmp_path)
     assert done.stdout.startswith(f"imported {2 * len(ids)} spans of {len(ids)} traces\n")
     for saved, trace_id in ids.items():
         assert stored(server, trace_id) == expected(), saved

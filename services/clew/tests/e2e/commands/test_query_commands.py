@@ -13,9 +13,9 @@ import time
 
 import pytest
 
-from harness import BINARY, clean_env, free_ports, run_clew
-from ledger import Ledger, request, span
-from sorted_traces import SECOND, ids, make_traces, plain_sort, store
+from harness import BINARY, clean_env, free_ports, run_checked, run_clew
+from ledger import SECOND, Ledger, request, span
+from sorted_traces import ids, make_traces, plain_sort, store
 
 HOSTILE = "a\x1b[2J\r\n\x9b\u202eb"
 ESCAPED = r"a\u{1b}[2J\r\n\u{9b}\u{202e}b"
@@ -48,9 +48,7 @@ def stored(clew_of_module):
 
 
 def run(server, *arguments, code=0):
-    done = run_clew(*arguments, "--url", server.url)
-    assert done.returncode == code, done
-    return done
+    return run_checked(*arguments, "--url", server.url, code=code)
 
 
 def listed(done):

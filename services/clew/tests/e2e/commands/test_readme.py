@@ -10,6 +10,8 @@ import sys
 
 import pytest
 
+from harness import run_checked
+
 README = (pathlib.Path(__file__).resolve().parents[5] / "README.md").read_text()
 
 
@@ -58,14 +60,11 @@ def test_the_first_query(server):
 
 def test_settings_in_the_readme_exist(clew):
     """Every `--set key=value` of the README is accepted."""
-    from harness import run_clew
-
     settings = re.findall(r"--set (\S+)", " ".join(blocks("sh")))
     settings = [each for each in settings if "key=value" not in each]
     assert settings
     for setting in settings:
-        done = run_clew("config", "--set", setting)
-        assert done.returncode == 0, done.stderr
+        run_checked("config", "--set", setting)
 
 
 def test_files_the_readme_links_to_exist():

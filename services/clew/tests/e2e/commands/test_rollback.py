@@ -3,7 +3,7 @@
 import shutil
 
 from cluster import Cluster, wait_until, when_complete
-from harness import run_clew
+from harness import run_checked, run_clew
 from ledger import Ledger
 from refusal import refused
 
@@ -42,8 +42,7 @@ def test_an_adopted_bucket_may_lack_objects(clew, tmp_path):
     send_and_flush(Ledger(server), server, 0)
     empty = tmp_path / "empty"
     empty.mkdir()
-    adopted = run_clew("fsck", "--adopt", "--addr", server.rpc_addr, "--set", f"bucket.url={empty}")
-    assert adopted.returncode == 0, adopted
+    run_checked("fsck", "--adopt", "--addr", server.rpc_addr, "--set", f"bucket.url={empty}")
     server.stop()
     server.settings = [f"bucket.url={empty}"]
     server.start()

@@ -13,16 +13,14 @@ import grpc
 import pytest
 
 from cluster import wait_until, when_complete
-from harness import http, run_clew
+from harness import http, run_checked, run_clew
 from ledger import Ledger, request, span
 
 # --- clew config ---------------------------------------------------------------------------------
 
 
 def config(*arguments, **more):
-    done = run_clew("config", *arguments, **more)
-    assert done.returncode == 0, done.stderr
-    return done.stdout
+    return run_checked("config", *arguments, **more).stdout
 
 
 def lines(text):
@@ -211,8 +209,7 @@ def test_settings_that_cannot_work_end_the_start(clew, setting, words):
 
 
 def test_version_and_help():
-    done = run_clew("version")
-    assert done.returncode == 0
+    done = run_checked("version")
     name, number = done.stdout.split()
     assert name == "clew" and len(number.split(".")) >= 3
     text = run_clew("--help").stdout

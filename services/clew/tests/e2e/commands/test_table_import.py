@@ -12,7 +12,7 @@ import pytest
 
 import trace_files as files
 from compaction import blocks
-from harness import Clew, http, run_clew
+from harness import Clew, http, run_checked, run_clew
 from import_command import run_import
 from ledger import Ledger, attribute, request, span
 from repository import TESTS
@@ -68,8 +68,7 @@ def assert_imports_whole(source: Clew, target: Clew, file: Path) -> None:
 
 
 def export(source: Clew, file: Path, *options: str) -> Path:
-    done = run_clew("export", "{} | select(span.id, .name, span.list)", "--url", source.url, "-o", str(file), *options)
-    assert done.returncode == 0, done.stderr
+    run_checked("export", "{} | select(span.id, .name, span.list)", "--url", source.url, "-o", str(file), *options)
     return file
 
 

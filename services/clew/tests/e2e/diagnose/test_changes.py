@@ -5,10 +5,9 @@ import json
 import random
 import time
 
-from harness import run_clew
-from ledger import Ledger, attribute, request, span
+from harness import run_checked, run_clew
+from ledger import CLIENT, INTERNAL, SERVER, Ledger, attribute, request, span
 
-INTERNAL, SERVER, CLIENT = 1, 2, 3
 MS = 10**6
 MINUTES = 50
 
@@ -72,8 +71,7 @@ class Shop:
 
 def test_the_command_prints_releases_with_links(clew):
     shop = Shop(clew("querier.leader_wait=25s"))
-    done = run_clew("changes", "--url", shop.server.url, "--service", "cart")
-    assert done.returncode == 0, done.stderr
+    done = run_checked("changes", "--url", shop.server.url, "--service", "cart")
     assert done.stdout.startswith("Release of cart in prod, 2.2 -> 2.3: slower\n"), done.stdout
     assert f"{shop.server.url}/#/service/cart?from=" in done.stdout and "cart -> redis" in done.stdout
     done = run_clew("changes", "--url", shop.server.url, "--json")

@@ -2,18 +2,16 @@
 
 import collections
 import json
-import os
 import re
 import subprocess
 import time
 
 import pytest
 
-from harness import clean_env, run_clew
+from harness import LOADTEST, clean_env, run_checked, run_clew
+from loadtest_command import needs_loadtest
 
-LOADTEST = os.environ.get("CLEW_LOADTEST", "")
-
-pytestmark = pytest.mark.skipif(not LOADTEST, reason="CLEW_LOADTEST names the load test")
+pytestmark = needs_loadtest
 
 MINUTES = 16
 FAULT = (12, 15)
@@ -60,9 +58,7 @@ class Shop:
 
     def diagnose(self, tenant):
         headers = {"X-Scope-OrgID": tenant}
-        answer = self.server.get("/api/diagnose", headers=headers, start=self.start, end=self.end)
-        assert answer.status == 200, answer
-        found = answer.json()
+        found = self.server.get_json("/api/diagnose", headers=headers, start=self.start, end=self.end)
         for cause in found["causes"][:1]:
             assert cause["slow_traces"] and cause["normal_traces"], found
             for trace in cause["slow_traces"] + cause["normal_traces"]:
@@ -132,8 +128,7 @@ def test_a_shifted_mix_is_no_fault_of_a_service(shop):
 
 def test_the_command_says_it_in_plain_words(shop):
     at = ["--url", shop.server.url, "--tenant", "healthy"]
-    done = run_clew("diagnose", *at, "--start", str(shop.start), "--end", str(shop.end))
-    assert done.returncode == 0, done.stderr
+    done = run_checked("diagnose", *at, "--start", str(shop.start), "--end", str(shop.end))
     assert re.match(r"Nothing got worse: p99 (went from|stayed at) \d", done.stdout), done.stdout
     wrong = run_clew("diagnose", *at, "--start", "soon")
     assert wrong.returncode != 0 and "invalid start" in wrong.stderr

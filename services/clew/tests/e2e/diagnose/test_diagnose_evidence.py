@@ -2,8 +2,8 @@
 
 import re
 
-from ledger import attribute
-from map_traces import CLIENT, Traces
+from ledger import CLIENT, attribute
+from map_traces import Traces
 
 MINUTES, FAULT_MINUTES, PER_MINUTE = 22, 6, 40
 SELECT = 'select * from "products" where "id" = $1'
@@ -34,9 +34,7 @@ def diagnose(server, fault):
                 after_ms += took
     traces.send()
     now = traces.now // 10**9
-    answer = server.get("/api/diagnose", start=now - 60 * MINUTES, end=now)
-    assert answer.status == 200, answer
-    return answer.json()["causes"][0]
+    return server.get_json("/api/diagnose", start=now - 60 * MINUTES, end=now)["causes"][0]
 
 
 def test_a_customer_in_a_header_of_the_proxy_is_named_with_its_latency(server):

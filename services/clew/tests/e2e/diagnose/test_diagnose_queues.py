@@ -6,7 +6,8 @@ import time
 
 import pytest
 
-from harness import http, run_clew
+from harness import run_clew
+from otlp_json import key_values, send_spans
 
 SERVER, CLIENT, PRODUCER, CONSUMER = 2, 3, 4, 5
 MINUTES = 30
@@ -56,15 +57,7 @@ class Recording:
 
     def send(self, server, tenant):
         for service, spans in self.spans.items():
-            resource = {"attributes": key_values({"service.name": service})}
-            body = json.dumps({"resourceSpans": [{"resource": resource, "scopeSpans": [{"spans": spans}]}]})
-            headers = {"Content-Type": "application/json", "X-Scope-OrgID": tenant}
-            response = http("POST", server.otlp_http, body.encode(), headers)
-            assert response.status == 200, response
-
-
-def key_values(attributes):
-    return [{"key": key, "value": {"stringValue": value}} for key, value in attributes.items()]
+            send_spans(server.as_tenant(tenant), spans, service)
 
 
 def growing(at):
@@ -72,9 +65,7 @@ def growing(at):
 
 
 def diagnose(server, tenant, **parameters):
-    response = server.get("/api/diagnose", headers={"X-Scope-OrgID": tenant}, timeout=120, **parameters)
-    assert response.status == 200, response
-    return response.json()
+    return server.get_json("/api/diagnose", headers={"X-Scope-OrgID": tenant}, timeout=120, **parameters)
 
 
 @pytest.fixture(scope="module")

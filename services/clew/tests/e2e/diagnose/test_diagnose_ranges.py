@@ -1,22 +1,15 @@
 """Diagnoses of long faults and long ranges, in scopes, with weights and with log records."""
 
 import datetime
-import json
 import random
 import time
 from collections.abc import Callable
 from typing import Any
 
-from harness import http
-from real_shop import get, otlp_url
-
-Json = dict[str, Any]
+from harness import Json
+from otlp_json import key_values, post, send_spans
 
 HOUR = 60
-
-
-def key_values(attributes: dict[str, str]) -> list[Json]:
-    return [{"key": key, "value": {"stringValue": value}} for key, value in attributes.items()]
 
 
 class Requests:
@@ -24,11 +17,6 @@ class Requests:
 
     def __init__(self, server: Any) -> None:
         self.server, self.random, self.end = server, random.Random(1), int(time.time()) // 60 * 60 - 60
-
-    def post(self, path: str, body: Json) -> None:
-        headers = {"Content-Type": "application/json", **self.server.headers}
-        response = http("POST", otlp_url(self.server) + path, json.dumps(body).encode(), headers)
-        assert response.status == 200, response
 
     def send(self, minutes: int, fails: Callable[[int, int], bool], resource: dict[str, str] | None = None,
              success_state: str = "") -> list[Json]:
@@ -40,13 +28,11 @@ class Requests:
             "startTimeUnixNano": (start := (self.end - 60 * ago + 1 + number) * 10**9),
             "endTimeUnixNano": start + 10**7,
         } for ago in range(1, minutes + 1) for number in range(6)]
-        attributes = key_values({"service.name": "api", **(resource or {})})
-        self.post("/v1/traces", {"resourceSpans": [
-            {"resource": {"attributes": attributes}, "scopeSpans": [{"spans": spans}]}]})
+        send_spans(self.server, spans, "api", resource)
         return spans
 
     def diagnose(self, minutes: int = HOUR, **parameters: str) -> Json:
-        return get(self.server, "/api/diagnose", start=self.end - 60 * minutes, end=self.end, **parameters)
+        return self.server.get_json("/api/diagnose", start=self.end - 60 * minutes, end=self.end, **parameters)
 
     def minutes_ago(self, text: str) -> float:
         return (self.end - datetime.datetime.fromisoformat(text).timestamp()) / 60
@@ -117,6 +103,6 @@ def test_the_message_that_only_failing_requests_log_is_named(server: Any) -> Non
         for span in requests.send(30, half_since(8))
         for severity, message in [(17, "the cache is cold"), (9, "card declined" if span["status"]["code"] else "paid")]
     ]
-    requests.post("/v1/logs", {"resourceLogs": [
+    post(requests.server, requests.server.otlp_url + "/v1/logs", {"resourceLogs": [
         {"resource": {"attributes": key_values({"service.name": "api"})}, "scopeLogs": [{"logRecords": records}]}]})
     assert requests.diagnose()["verdict"] == 'api fails in POST /pay with "card declined"'

@@ -27,9 +27,7 @@ class Checkout:
         assert response.status == 200, response
 
     def get(self, path: str, **parameters: object) -> dict[str, Any]:
-        response = self.server.get(path, start=self.end - 15 * 60, end=self.end, **parameters)
-        assert response.status == 200, response
-        return response.json()
+        return self.server.get_json(path, start=self.end - 15 * 60, end=self.end, **parameters)
 
 
 @pytest.mark.parametrize(("yesterday_ms", "days_ago", "day"), [(240, 1, "yesterday"), (2_900, 7, "last week")])

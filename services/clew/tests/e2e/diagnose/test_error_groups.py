@@ -2,22 +2,21 @@
 
 import random
 import time
-from collections.abc import Callable
 from typing import Any
 
 import pytest
 from opentelemetry.proto.trace.v1.trace_pb2 import Span
 
+from checkpoints import READS, wait_summed
 from cluster import wait_until
-from compaction import blocks, command
-from feature_levels import OLD_RULES, READS, ROUNDS, get
-from harness import Clew, http
+from compaction import blocks, command, stored_spans
+from feature_levels import OLD_RULES
+from harness import Clew, Start, http
 from ledger import Ledger, attribute, request, span
 from log_records import record, send
 from sampling import sampled
 
 INFO, WARN, ERROR = 9, 13, 17
-Start = Callable[..., Clew]
 
 
 class Requests:
@@ -48,7 +47,7 @@ class Requests:
         assert send(self.server, *records).status == 200
 
     def groups(self, **parameters: Any) -> list[dict[str, Any]]:
-        return get(self.server, "/api/errors", **self.window, **parameters)["groups"]
+        return self.server.get_complete("/api/errors", **self.window, **parameters)["groups"]
 
     def counts(self, field: str = "message", **parameters: Any) -> list[tuple[Any, int]]:
         return sorted((group[field], group["count"]) for group in self.groups(**parameters))
@@ -97,9 +96,8 @@ def test_a_logged_exception_names_its_group_wherever_it_is_stored(clew: Start, c
         assert requests.counts("exception_type") == list(expected)
         server.flush()
         assert requests.counts("exception_type") == list(expected)
-        rounds = server.metric(ROUNDS)
-        wait_until(lambda: not checkpoints or (server.metric(ROUNDS) > rounds + 1
-                                               and server.metric("clew_querier_unsummed_blocks") == 0), "a checkpoint")
+        if checkpoints:
+            wait_summed(server)
         assert requests.counts("exception_type") == list(expected)
 
     log(early + along)
@@ -128,16 +126,13 @@ def test_counts_outlive_spans_but_messages_do_not(clew: Start) -> None:
     server.flush()
     ids = requests.counts("id")
 
-    def stored() -> int:
-        return sum(block["spans"] for block in blocks(server))
-
-    wait_until(lambda: stored() < 100, "sampling")
+    wait_until(lambda: stored_spans(server) < 100, "sampling")
     assert (requests.counts(), requests.counts("id")) == ([("logged secret", 100), ("thrown secret", 200)], ids)
     examples = [each for group in requests.groups() for each in group["examples"]]
     assert {server.get(f"/api/traces/{each['trace_id']}").status for each in examples} == {200}
 
     assert command(server, "tenant", "set", blocks(server)[0]["tenant"], "--retention", "1s").returncode == 0
-    wait_until(lambda: stored() == 0, "the spans expire")
+    wait_until(lambda: stored_spans(server) == 0, "the spans expire")
     response = server.get("/api/errors", start=requests.end - 7200, end=requests.end)
     groups = response.json()["groups"]
     assert sorted((group["id"], group["count"]) for group in groups if group["unavailable"]) == ids

@@ -11,11 +11,8 @@ from opentelemetry.proto.trace.v1 import trace_pb2
 
 from damage import check_partial, deleted, two_blocks
 from harness import run_clew
-from ledger import Ledger, attribute, request, span
+from ledger import CLIENT, INTERNAL, MINUTE, SECOND, SERVER, Ledger, attribute, request, span
 
-INTERNAL, SERVER, CLIENT = 1, 2, 3
-SECOND = 10**9
-MINUTE = 60 * SECOND
 END = int(time.time()) // 60 * 60
 START = END - 3600
 

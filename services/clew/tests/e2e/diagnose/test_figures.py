@@ -9,9 +9,9 @@ import pytest
 
 from cluster import wait_until
 from demo_data import load_demo
-from figures import LinkCheck, get, measure
-from ledger import attribute
-from map_traces import CLIENT, Traces
+from figures import LinkCheck, measure
+from ledger import CLIENT, attribute
+from map_traces import Traces
 from repository import ROOT
 from watched_service import wait_judged
 
@@ -33,7 +33,7 @@ def test_every_link_of_the_demo(clew):
     whole = LinkCheck(server, end - 86_400, int(time.time()) // 60 * 60 + 60)
 
     def has_counted_all():
-        slos = get(server, "/api/slos")["slos"]
+        slos = server.get_json("/api/slos")["slos"]
         return all(slo["total"] == measure(server, {"q": slo["query"]["total"], **whole.range}) for slo in slos)
 
     wait_until(has_counted_all, "SLOs that have counted all requests")
@@ -46,7 +46,7 @@ def test_every_link_of_the_demo(clew):
 @pytest.mark.parametrize(("script", "name"), CASES, ids=[name for _, name in CASES])
 def test_every_link_of_a_recording(server, tmp_path, script, name):
     """The recordings are not part of the repository. Without them, this has no cases."""
-    prefix, otlp = server.headers["x-scope-orgid"], server.otlp_http.removesuffix("/v1/traces")
+    prefix, otlp = server.headers["x-scope-orgid"], server.otlp_url
     # Its status says whether the causes are right, which is not the question here.
     done = subprocess.run([sys.executable, script, "--api", server.url, "--otlp", otlp, "--cases", name,
                            "--prefix", prefix, "--save", tmp_path], capture_output=True, text=True, check=False)
@@ -72,7 +72,7 @@ def diagnose(server, outcome):
     check = LinkCheck(server, end - MINUTES * 60, end)
     check.diagnoses()
     assert check.wrong == []
-    return get(server, "/api/diagnose", **check.range)["causes"][0], end
+    return server.get_json("/api/diagnose", **check.range)["causes"][0], end
 
 
 def throw(span, exception):

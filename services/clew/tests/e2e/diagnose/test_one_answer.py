@@ -8,10 +8,9 @@ import pytest
 from assistant import Assistant
 from figures import measure, query_of
 from harness import Clew
-from ledger import Ledger, request, span
+from ledger import CLIENT, INTERNAL, SERVER, Ledger, request, span
 
 MS = 10**6
-INTERNAL, SERVER, CLIENT = 1, 2, 3
 
 # The name, the kind, the position of the parent, the start and the end in milliseconds, and the error.
 Row = tuple[str, int, int | None, int, int, str | None]

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from assistant import Assistant
-from harness import Clew, assert_ok, run_clew
+from harness import Clew, run_clew
 from ledger import Ledger, request, span
 
 MS = 10**6
@@ -28,9 +28,7 @@ def send_requests(server: Clew) -> None:
 
 
 def read_tree(server: Clew, **parameters: Any) -> dict[str, Any]:
-    answer = server.get("/api/operation-tree", **{"service": "frontend", **RANGE, **parameters})
-    assert_ok(answer, "the tree")
-    return answer.json()
+    return server.get_json("/api/operation-tree", **{"service": "frontend", **RANGE, **parameters})
 
 
 def test_the_tree_follows_the_critical_path(server: Clew) -> None:

@@ -5,7 +5,8 @@ import uuid
 import pytest
 
 from harness import Clew
-from service_hour import CLIENT, CONSUMER, PRODUCER, Hour
+from ledger import CLIENT, CONSUMER, PRODUCER
+from service_hour import Hour
 
 
 def test_only_requests_with_max_age_get_an_earlier_result(server: Clew) -> None:

@@ -5,7 +5,6 @@ import sys
 
 import pytest
 
-from real_shop import otlp_url
 from repository import ROOT
 
 PROGRAMS = ROOT.parent / "shared" / "programs"
@@ -19,7 +18,7 @@ pytestmark = [pytest.mark.long, pytest.mark.skipif(not PROGRAMS.is_dir(), reason
 @pytest.mark.parametrize("judge", ["run.py", "pretix/run.py", "agent/run.py"])
 def test_every_verdict_is_right(clew, judge, phase):
     server = clew("multitenancy_enabled=true")
-    command = [sys.executable, PROGRAMS / judge, "--api", server.url, "--otlp", otlp_url(server), "--phase", str(phase)]
+    command = [sys.executable, PROGRAMS / judge, "--api", server.url, "--otlp", server.otlp_url, "--phase", str(phase)]
     done = subprocess.run(command, capture_output=True, text=True, timeout=1_200, check=False)
     lines = done.stdout.splitlines()
     assert lines and lines[-1].endswith(" right"), done.stdout + done.stderr

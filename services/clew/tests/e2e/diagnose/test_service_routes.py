@@ -2,7 +2,8 @@
 
 import random
 
-from service_hour import CLIENT, CONSUMER, INTERNAL, PRODUCER, Hour
+from ledger import CLIENT, CONSUMER, INTERNAL, PRODUCER
+from service_hour import Hour
 
 HOSTILE = '" || true || .a = "\\ (.*\n'
 NAMES = ["shop", "stock", "7", "", 7, "amq.gen-1", HOSTILE, "ü(" * 120]

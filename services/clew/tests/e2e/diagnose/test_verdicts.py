@@ -32,9 +32,7 @@ def open_slo(name, total, bad):
 def diagnose(server, fault, phase=20, **parameters):
     end = (int(time.time()) // 60 - 1) * 60 + phase
     ProxiedApp(fault, end).send(server)
-    answer = server.get("/api/diagnose", start=end - 3_600, end=end, **parameters)
-    assert answer.status == 200, answer
-    return answer.json()
+    return server.get_json("/api/diagnose", start=end - 3_600, end=end, **parameters)
 
 
 def blamed(found):

@@ -1,6 +1,5 @@
 """Kept traces outlive sampling, pinned ones also retention, and none of them a deletion."""
 
-import contextlib
 import json
 import urllib.parse
 import uuid
@@ -11,9 +10,9 @@ from typing import Any
 import pytest
 
 from cluster import wait_until
-from compaction import FAST, wait_for_deletions
-from harness import Answer, Clew, free_ports, http, run_clew
-from pins import QUOTA, Start, send_span
+from compaction import FAST, files_with, wait_for_deletions
+from harness import Answer, Clew, Start, free_ports, http, run_checked, run_clew
+from pins import QUOTA, send_span
 from separate_metastore import Apart
 from stored_logs import log, only_span, shown, trace_id
 from storefront import CHECKOUT, MARKUP, Storefront
@@ -62,27 +61,20 @@ def delete(tenant: Clew, **parameters: str) -> int:
 
 def expire(tenant: Clew) -> None:
     tenant.flush()
-    done = run_clew("tenant", "set", name_of(tenant), "--retention", "1s", "--addr", tenant.rpc_addr)
-    assert done.returncode == 0, done
+    run_checked("tenant", "set", name_of(tenant), "--retention", "1s", "--addr", tenant.rpc_addr)
     wait_until(lambda: not tenant.found_ids("{}"), "retention")
 
 
 def is_in_bucket(server: Clew, text: str) -> bool:
     """Neither evidence nor the backups of the catalog are compressed."""
-    for path in (server.data / "bucket").rglob("*"):
-        with contextlib.suppress(FileNotFoundError, IsADirectoryError):
-            if text.encode() in path.read_bytes():
-                return True
-    return False
+    return bool(files_with(text, server.data / "bucket"))
 
 
 def test_a_pin_outlives_retention_and_a_crash(process: Clew, ports: dict[str, int]) -> None:
     tenant = new_tenant(process)
 
     def command(*arguments: str) -> str:
-        done = run_clew(*arguments, "--url", tenant.url, "--tenant", name_of(tenant))
-        assert done.returncode == 0, done
-        return done.stdout
+        return run_checked(*arguments, "--url", tenant.url, "--tenant", name_of(tenant)).stdout
 
     def read_everywhere() -> list[str]:
         paths = [f"{tenant.http_port}/api/traces", f"{ports['jaeger.query_addr']}/api/traces",

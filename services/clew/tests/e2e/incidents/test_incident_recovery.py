@@ -5,9 +5,9 @@ from typing import Any
 import pytest
 
 from cluster import Cluster, wait_until
-from harness import run_clew
+from harness import Json, run_clew
 from separate_metastore import Apart
-from watched_service import MESSAGE, Json, WatchedService, kinds, wait_for_states
+from watched_service import MESSAGE, WatchedService, kinds, wait_for_states
 
 FAILING = range(20, 30)
 FROZEN = ["id", "onset", "baseline_start", "baseline_end"]

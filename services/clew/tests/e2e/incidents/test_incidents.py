@@ -1,11 +1,11 @@
 """Simulated incidents, diagnosed without hints."""
 
-import os
 import sys
 import time
 
 import pytest
 
+from loadtest_command import needs_loadtest
 from matrix import with_sample
 from repository import ROOT
 
@@ -27,22 +27,18 @@ def tenants(clew_of_module):
     return clew_of_module("multitenancy_enabled=true", "querier.leader_wait=25s")
 
 
-def otlp_url(server):
-    return server.otlp_http.removesuffix("/v1/traces")
-
-
 def recent_end():
     """Far enough in the past to ask as of a minute later."""
     return (int(time.time()) // 60 - 2) * 60 + SECOND_OF_MINUTE
 
 
-@pytest.mark.skipif("CLEW_LOADTEST" not in os.environ, reason="CLEW_LOADTEST names the load test")
+@needs_loadtest
 @pytest.mark.parametrize("name", with_sample(scenarios.SCENARIOS, "bad-pod", "pool", "harmless-release"))
 def test_an_incident_is_diagnosed_and_the_verdict_holds(tenants, name):
     scenario = scenarios.SCENARIOS[name]
     rate = 90 if name in FEW_FAILURES else 40
     case = incidents.Case(name, seed=1, rate=rate, minutes=max(6, scenario.min_minutes))
-    sent = incidents.send_case(case, otlp_url(tenants), recent_end())
+    sent = incidents.send_case(case, tenants.otlp_url, recent_end())
     assert all(count >= incidents.MIN_AFFECTED for count in sent.affected["now"]), sent
     for when, offset in incidents.OFFSETS.items():
         diagnosis = incidents.diagnose(tenants.url, case.tenant, sent.end + offset)

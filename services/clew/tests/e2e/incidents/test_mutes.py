@@ -9,12 +9,10 @@ import pytest
 
 from cluster import wait_until
 from harness import http, run_clew
-from ledger import request, span
+from ledger import CLIENT, ERROR, request, span
 from scoped_services import send_services
 from tokens import bearer, new_token
 from watched_service import WatchedService, kinds, list_incidents, wait_for_states, wait_judged
-
-CLIENT, ERROR = 3, 2
 
 
 def test_rules_need_a_permission_survive_a_crash_and_leave_things_visible(clew: Any, tmp_path: Any) -> None:

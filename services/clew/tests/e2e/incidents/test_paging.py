@@ -10,13 +10,12 @@ from typing import Any
 import pytest
 
 from cluster import wait_until
-from harness import http
-from ledger import request, span
-from watched_service import Json, kinds, list_incidents, wait_judged
+from harness import Json, http
+from ledger import CLIENT, SERVER, request, span
+from watched_service import kinds, list_incidents, wait_judged
 
 pytestmark = pytest.mark.own_server
 
-SERVER, CLIENT = 2, 3
 REQUESTS_PER_MINUTE = 50
 MINUTES, ONSET = 26, 21
 STATEMENT = "SELECT * FROM order_items WHERE order_id = $1"

@@ -1,6 +1,5 @@
 """What the watcher reads, and what it makes of production traffic and of queues."""
 
-import os
 import random
 import subprocess
 import time
@@ -8,13 +7,12 @@ from typing import Any
 
 import pytest
 
-from harness import clean_env, http
-from ledger import request, span
+from harness import LOADTEST, clean_env, http
+from ledger import CONSUMER, PRODUCER, request, span
+from loadtest_command import needs_loadtest
 from watched_service import WatchedService, list_incidents, wait_judged
 
-LOADTEST = os.environ.get("CLEW_LOADTEST", "")
 EVALUATIONS = "clew_querier_watch_evaluations_total"
-PRODUCER, CONSUMER = 4, 5
 
 
 @pytest.mark.own_server
@@ -56,7 +54,7 @@ def test_a_lagging_queue_is_an_incident(server: Any, is_linked: bool) -> None:
 
 @pytest.mark.long
 @pytest.mark.own_server
-@pytest.mark.skipif(not LOADTEST, reason="CLEW_LOADTEST names the load test")
+@needs_loadtest
 def test_only_the_fault_in_backfilled_production_traffic_is_an_incident(server: Any) -> None:
     """Late consumers begin up to ten minutes after all else, and go on for as long after it."""
     subprocess.run([LOADTEST, "run", "--profile=production", "--services=20", "--rate=200", "--spread=32m", "--reads=0",

@@ -16,7 +16,7 @@ import zstandard
 from google.rpc import status_pb2
 from opentelemetry.proto.collector.trace.v1 import trace_service_pb2, trace_service_pb2_grpc
 
-from harness import exchange, http
+from harness import eventually, exchange, http
 from ledger import Ledger, request, span
 
 PROTOBUF = {"Content-Type": "application/x-protobuf"}
@@ -650,20 +650,12 @@ def begin(server, announced, sent, port=None):
     return connection
 
 
-def until(check):
-    """Waits for what comes by itself."""
-    end = time.monotonic() + 60
-    while not check():
-        assert time.monotonic() < end, "it never came to hold"
-        time.sleep(0.01)
-
-
 def test_stalled_uploads_keep_nobody_else_out(clew):
     server = clew("distributor.body_stall_max=60s")
     ledger = Ledger(server)
     stalled = [begin(server, 30 << 20, 20 << 20) for _ in range(3)]
     stalled += [begin(server, 1 << 20, 200 << 10) for _ in range(100)]
-    until(lambda: server.metric("clew_distributor_inflight_bytes") >= (60 << 20) + 100 * (200 << 10))
+    eventually(lambda: server.metric("clew_distributor_inflight_bytes") >= (60 << 20) + 100 * (200 << 10), 60)
     for _ in range(20):
         assert ledger.send(ledger.batch())
         trace_id, message = batch_of(ledger)

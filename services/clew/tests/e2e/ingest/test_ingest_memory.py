@@ -1,8 +1,6 @@
 """A small compressed request does not take many times its limit before it is refused."""
 
 import gzip
-import pathlib
-import re
 
 import pytest
 
@@ -27,10 +25,6 @@ def zipkin_json(fields):
     return lambda text: b'[{"traceId":"1","id":"1",' + fields % text + b"}]"
 
 
-def read_peak(server):
-    return int(re.search(r"VmHWM:\s*(\d+)", pathlib.Path(f"/proc/{server.process.pid}/status").read_text())[1]) << 10
-
-
 CASES = {
     "zipkin tag": (JSON, zipkin_json(b'"tags":{"a":"%b"}'), b"\xff", 413),
     "zipkin name": (PROTOBUF, lambda text: nest(nest(b"1" * 8, 1) + nest(b"1" * 8, 3) + nest(text, 5), 1),
@@ -48,7 +42,7 @@ def test_a_text_that_would_grow_is_refused_first(clew, name):
     content_type, encode, byte, status = CASES[name]
     server = start(clew, "distributor.decompressed_bytes_max=16MiB", "distributor.redaction.rules=[mask card-numbers]")
     body, headers = gzip.compress(encode(byte * SIZE), 1), {"Content-Type": content_type, "Content-Encoding": "gzip"}
-    before = read_peak(server)
+    before = server.peak_bytes()
     answer = http("POST", server.otlp_http, body, headers) if "otlp" in name else call(server, "spans", body, headers)
     assert answer.status == status, answer
-    assert read_peak(server) - before < 4 * LIMIT
+    assert server.peak_bytes() - before < 4 * LIMIT

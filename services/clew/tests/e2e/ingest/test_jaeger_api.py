@@ -9,8 +9,9 @@ from http.client import HTTPConnection
 
 import pytest
 
-from harness import Answer, free_ports, http, run_clew
-from tenant_limits import eventually, limit
+from harness import Answer, eventually, free_ports, http, run_clew
+from otlp_json import key_values
+from tenant_limits import limit
 
 MS, MINUTE = 1_000_000, 60_000_000_000
 # A full minute. All spans start in the minute after it.
@@ -25,25 +26,20 @@ ODD_SERVICE, ODD_TEXT = 'a/b +"c" ü', '" } || { true } \\ \n'
 LONG_NAME = "x" * 300
 
 
-def attributes(values):
-    kinds = {bool: "boolValue", int: "intValue", float: "doubleValue", str: "stringValue"}
-    return [{"key": key, "value": {kinds[type(value)]: value}} for key, value in values.items()]
-
-
 def span(trace, number, service, name, kind, second, nanos=MS, parent=None, tags=None, process=None, logs=(), **more):
     """A `ResourceSpans` with one span."""
     start = BASE + second * 1_000 * MS
     fields = {
         "traceId": trace, "spanId": f"{number:016x}", "parentSpanId": f"{parent:016x}" if parent else "",
         "name": name, "kind": kind, "startTimeUnixNano": str(start), "endTimeUnixNano": str(start + nanos),
-        "attributes": attributes(tags or {}),
-        "events": [{"name": event, "timeUnixNano": str(start), "attributes": attributes(values)}
+        "attributes": key_values(tags or {}),
+        "events": [{"name": event, "timeUnixNano": str(start), "attributes": key_values(values)}
                    for event, values in logs],
         **more,
     }
     resource = {**({"service.name": service} if service else {}), **(process or {})}
     scope = {"name": f"lib-{service}", "version": "1.2"}
-    return {"resource": {"attributes": attributes(resource)}, "scopeSpans": [{"scope": scope, "spans": [fields]}]}
+    return {"resource": {"attributes": key_values(resource)}, "scopeSpans": [{"scope": scope, "spans": [fields]}]}
 
 
 SHOP = [

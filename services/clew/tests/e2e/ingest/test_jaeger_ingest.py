@@ -11,21 +11,13 @@ import pytest
 
 import legacy_clients
 import npm
-from harness import http
+from harness import eventually, http
 from jaeger_server import THRIFT, post, start
 
 
 @pytest.fixture(scope="module")
 def jaeger(clew_of_module):
     return start(clew_of_module, "distributor.redaction.rules=drop password")
-
-
-def wait_for(is_done):
-    """Nobody acknowledges a datagram."""
-    deadline = time.monotonic() + 120
-    while not is_done():
-        assert time.monotonic() < deadline
-        time.sleep(0.02)
 
 
 def read_attributes(message):
@@ -35,7 +27,9 @@ def read_attributes(message):
 def fetch_spans(server, trace_id, count, headers=None):
     """The resource, the scope and the span, by the name of the span."""
     path = f"/api/traces/{trace_id}"
-    wait_for(lambda: server.get(path, headers).status == 200 and len(server.trace_spans(trace_id, headers)) == count)
+    # Nobody acknowledges a datagram.
+    eventually(lambda: server.get(path, headers).status == 200 and len(server.trace_spans(trace_id, headers)) == count,
+               seconds=120)
     return {span.name: (resource.resource, scope.scope, span) for resource in server.trace(trace_id, headers)[0]
             for scope in resource.scope_spans for span in scope.spans}
 
@@ -120,7 +114,7 @@ def test_refusals_name_their_cause(jaeger):
         assert answer.status == status and cause in answer.text, answer
     send_datagram(jaeger, b"not Thrift")
     refused = 'clew_distributor_requests_total{code="InvalidArgument",protocol="jaeger_thrift_udp"}'
-    wait_for(lambda: jaeger.metric(refused) == 1)
+    eventually(lambda: jaeger.metric(refused) == 1, seconds=120)
 
 
 def test_tenants_and_limits_apply(clew):

@@ -5,7 +5,7 @@ import time
 
 import pytest
 
-from ledger import Ledger, request, span
+from ledger import SECOND, Ledger, request, span
 
 NOW = time.time_ns()
 
@@ -111,9 +111,6 @@ def test_a_span_id_used_twice_in_a_trace(server, ledger):
     (trace,) = server.search('{ trace:id = "%s" }' % trace_id.hex())["traces"]
     assert trace["spanSet"]["matched"] == 1
     assert trace["serviceStats"]["shop"]["spanCount"] == 1
-
-
-SECOND = 10**9
 
 
 def versions(trace_id):

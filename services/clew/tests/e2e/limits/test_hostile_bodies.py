@@ -5,9 +5,7 @@ import time
 import pytest
 
 from harness import http
-from ledger import Ledger, request, span
-
-SECOND = 1_000_000_000
+from ledger import SECOND, Ledger, request, span
 
 
 @pytest.fixture(scope="module")

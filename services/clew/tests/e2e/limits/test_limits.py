@@ -9,16 +9,8 @@ import urllib.parse
 import pytest
 
 from cluster import wait_rounds
-from harness import http
+from harness import eventually, http
 from ledger import Ledger, request, span
-
-
-def eventually(check, seconds=30):
-    """Waits until it holds."""
-    until = time.monotonic() + seconds
-    while not check():
-        assert time.monotonic() < until, "it never came to hold"
-        time.sleep(0.05)
 
 
 # --- limits of queries ---------------------------------------------------------------------------

@@ -1,15 +1,8 @@
 """The memory for a query grows with its length, and no faster."""
 
-import pathlib
-import re
-
 import pytest
 
 from ledger import Ledger, request, span
-
-
-def peak_bytes(server):
-    return int(re.search(r"VmHWM:\s+(\d+)", pathlib.Path(f"/proc/{server.process.pid}/status").read_text())[1]) << 10
 
 
 def chain(term, operator, count=2_000):
@@ -41,6 +34,6 @@ def test_a_long_list_of_negations_takes_little_memory(clew, shape):
              for number in range(1, 11)]
     assert Ledger(server).send(request(spans))
     server.flush()
-    before = peak_bytes(server)
+    before = server.peak_bytes()
     assert server.found_ids(f"{{{FILTERS[shape]}}}") == [(b"t" * 16).hex()]
-    assert peak_bytes(server) - before < 100 << 20
+    assert server.peak_bytes() - before < 100 << 20

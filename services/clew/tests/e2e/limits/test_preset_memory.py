@@ -1,7 +1,5 @@
 """A process with the settings of a preset stays within the memory formula, and so within the preset's limit."""
 
-import pathlib
-import re
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
@@ -47,5 +45,4 @@ def test_ingest_merges_and_queries_together_stay_within_the_formula(clew, preset
     for viewer in viewers:
         viewer.result()
     assert answered == set(QUERIES)
-    peak = int(re.search(r"VmHWM:\s*(\d+)", pathlib.Path(f"/proc/{server.process.pid}/status").read_text())[1]) << 10
-    assert peak <= memory_bound(single, ROLES) <= memory_limit(single)
+    assert server.peak_bytes() <= memory_bound(single, ROLES) <= memory_limit(single)

@@ -8,13 +8,12 @@ from typing import Any
 
 import pytest
 
-from harness import Clew, http
+from harness import Clew, Json, http
 from routes import MIB, QUERIES, TRACE_ID, bounded_memory, query, receive_head, start, total
 from trace_files import attributes, dump
 
 # With a copy for each item, a value would take 150 MB.
 ITEMS, LARGE = 600, "x" * (MIB // 4)
-Json = dict[str, Any]
 
 # The large field of each case, in the resource and in the scope.
 OTLP_FIELDS: dict[str, tuple[Json, Json]] = {

@@ -12,7 +12,7 @@ from opentelemetry.proto.trace.v1.trace_pb2 import TracesData
 from harness import Clew
 from import_command import run_import
 from log_records import SPAN, record
-from real_shop import BUGS, assert_logged_exception, otlp_url
+from real_shop import BUGS, assert_logged_exception
 from stored_logs import only_span, shown, trace_id
 
 # isort: split
@@ -46,7 +46,7 @@ def test_records_are_shifted_with_their_span_and_bad_ones_are_skipped(server: Cl
     lines = [request("loop", "loop"), request("retry"), SPANS, request("retry"), request("short", traceId="1"),
              "[main] INFO - " + json.dumps(resource("java")), request("a", "b", traceId=""),
              request("c", timeUnixNano="yesterday"), request("d", spanId="ab" * 9)]
-    route = ["--otlp-url", otlp_url(server)] if is_direct else []
+    route = ["--otlp-url", server.otlp_url] if is_direct else []
     code, output, errors = import_lines(server, lines, "--shift-to-now", "--json", *route)
     report = json.loads(output)
     assert (code, report["spans"], report["log_records"]) == (3, 1, 6), errors
@@ -60,7 +60,7 @@ def test_records_are_shifted_with_their_span_and_bad_ones_are_skipped(server: Cl
 @pytest.mark.parametrize("is_direct", [False, True])
 def test_records_that_are_filtered_on_purpose_are_no_loss(clew: Callable[..., Clew], is_direct: bool) -> None:
     server = clew("distributor.logs.severity_min=INFO")
-    route = ["--otlp-url", otlp_url(server)] if is_direct else []
+    route = ["--otlp-url", server.otlp_url] if is_direct else []
     lines = [SPANS, request("a", traceId=""), request("b", "c", severityText="debug")]
     for more, expected in [([], (0, {})), ([request("d", spanId="ab" * 9)], (3, {"rejected_record": 1}))]:
         code, output, errors = import_lines(server, lines + more, "--shift-to-now", "--json", *route)

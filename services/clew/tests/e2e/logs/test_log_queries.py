@@ -9,8 +9,9 @@ from typing import Any
 import pytest
 
 from cluster import Cluster, wait_until
-from harness import Clew, assert_ok, free_ports, http, run_clew
-from logged_traces import RANGE, SEVERITIES, START, Json, nanos, pairs, post, record, send, send_failure, span
+from harness import Clew, Json, assert_ok, free_ports, http, run_clew
+from logged_traces import RANGE, SEVERITIES, START, nanos, record, send, send_failure, span
+from otlp_json import key_values, post
 
 STACK = "".join(f"\tat shop.Gateway.charge(Gateway.java:{line})\n" for line in range(12))
 FILTERS = [
@@ -23,9 +24,7 @@ FILTERS = [
 
 
 def get(server: Clew, path: str, **parameters: Any) -> Json:
-    response = server.get(path, **{**RANGE, **parameters})
-    assert_ok(response, parameters)
-    return response.json()
+    return server.get_json(path, **{**RANGE, **parameters})
 
 
 def matches(server: Clew, query: str, **parameters: Any) -> list[tuple[int, int]]:
@@ -59,8 +58,9 @@ def fill_twins(logged: Clew, inline: Clew, flush: Callable[[], None]) -> None:
     rng, sources, whole = random.Random(1), [[], [], [], []], []
     for trace in range(1, 161):
         spans = {number: span(trace, number, status={"code": rng.choice([0, 0, 2])},
-                              attributes=pairs({"url": f"{STACK}/{trace % 3}/"}),
-                              events=[{"name": "own", "attributes": pairs({"message": "retrying"})}] * (trace % 7 == 0))
+                              attributes=key_values({"url": f"{STACK}/{trace % 3}/"}),
+                              events=[{"name": "own", "attributes": key_values({"message": "retrying"})}]
+                              if trace % 7 == 0 else [])
                  for number in range(1 + (trace % 11 == 0), 4)}
         events = {number: list(each["events"]) for number, each in spans.items()}
         # Some traces are not sampled, and no trace has a fourth span.
@@ -69,7 +69,7 @@ def fill_twins(logged: Clew, inline: Clew, flush: Callable[[], None]) -> None:
             level = rng.choice(list(SEVERITIES))
             body = rng.choice(["Card declined", "retrying", f"{STACK}order {trace % 20}", {"why": ["Rückgabe"]}])
             items.append(record(trace, number, millis, level, body))
-            attributes = pairs({"level": level, "message": body, "log.severity_number": SEVERITIES[level]})
+            attributes = key_values({"level": level, "message": body, "log.severity_number": SEVERITIES[level]})
             events.get(number, events[min(events)]).append({"name": "log", "attributes": attributes})
         whole += [{**each, "events": events[number]} for number, each in spans.items() if trace % 13]
         home = rng.randrange(1, 4)
@@ -141,7 +141,7 @@ def test_a_record_after_the_range_counts_for_its_span(server: Clew) -> None:
 def test_counts_over_events_decode_no_span(server: Clew) -> None:
     items = []
     for trace in range(1, 201):
-        stack = pairs({"exception.stacktrace": ("ReadTimeout\n" if trace % 5 == 0 else "Refused\n") + STACK})
+        stack = key_values({"exception.stacktrace": ("ReadTimeout\n" if trace % 5 == 0 else "Refused\n") + STACK})
         items += [span(trace, events=[{"name": "exception", "attributes": stack}]), span(trace, 2),
                   record(trace, 2, 9, "WARN", "failed", attributes=stack), record(trace, 2, 8, "INFO", "started")]
     send(server, *items)
@@ -163,9 +163,9 @@ def test_phrases_look_into_maps_and_escapes(server: Clew, clew: Callable[..., Cl
     server = clew(env={"FAILPOINTS": "flush::old_index=return"}) if is_old_format else server
     texts = [json.dumps("Rückgabe"), STACK + json.dumps(json.dumps("RÜCKGABE")), ["plain", {"text": "Rückgabe"}],
              [{"parts": [{"content": STACK + "die Rückgabe"}]}], {"Rückgabe": json.dumps("Röckgabe")}]
-    twice = {"name": "e", "attributes": pairs({"try": 1}) + pairs({"try": 2})}
-    send(server, *(span(trace, attributes=pairs({"messages": text})) for trace, text in enumerate(texts, 1)),
-         span(6, events=[{"name": "e", "attributes": pairs({"content": {"text": "Rückgabe"}})}, twice]))
+    twice = {"name": "e", "attributes": key_values({"try": 1}) + key_values({"try": 2})}
+    send(server, *(span(trace, attributes=key_values({"messages": text})) for trace, text in enumerate(texts, 1)),
+         span(6, events=[{"name": "e", "attributes": key_values({"content": {"text": "Rückgabe"}})}, twice]))
     for _ in ("head", "block"):
         assert [trace for trace, _ in matches(server, '{ "Rückgabe" }')] == [6, 4, 3, 2, 1]
         assert list(counts(server, '{ "rückgabe" } | count_over_time()').values()) == [5]
@@ -211,5 +211,5 @@ def test_tempo_and_jaeger_report_the_cap(clew: Callable[..., Clew]) -> None:
 
 @pytest.mark.parametrize("key", ["event.name", "otel.event.name"])
 def test_an_attribute_names_a_record(server: Clew, key: str) -> None:
-    send(server, span(1), record(1, 1, 5, "INFO", "hello", attributes=pairs({key: "gen_ai.choice"})))
+    send(server, span(1), record(1, 1, 5, "INFO", "hello", attributes=key_values({key: "gen_ai.choice"})))
     assert len(matches(server, '{ event:name = "gen_ai.choice" }')) == 1

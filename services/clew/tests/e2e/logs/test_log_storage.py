@@ -2,18 +2,15 @@
 
 import json
 import time
-from collections.abc import Callable
 
 import pytest
 
 from cluster import wait_until
 from compaction import FAST, blocks
-from harness import Clew, exchange, run_clew
+from harness import Clew, Start, exchange, run_checked
 from log_records import SPAN, post, record, send
 from separate_metastore import Apart
 from stored_logs import log, only_span, shown, trace_id
-
-Start = Callable[..., Clew]
 
 
 def finish(server: Clew, *traces: int, now: int = 0) -> None:
@@ -58,8 +55,7 @@ def test_early_late_and_repeated_records_show_once(clew: Start) -> None:
     server.flush()
     wait_until(lambda: [block["level"] for block in blocks(server)] == [1, 1], "a merge into two blocks")
     check()
-    checked = run_clew("fsck", "--verify", "--data-dir", str(server.data), "--addr", server.rpc_addr)
-    assert checked.returncode == 0, checked
+    run_checked("fsck", "--verify", "--data-dir", str(server.data), "--addr", server.rpc_addr)
 
 
 def test_without_spans_only_errors_stay_and_deletions_reach_them(clew: Start) -> None:
@@ -74,8 +70,7 @@ def test_without_spans_only_errors_stay_and_deletions_reach_them(clew: Start) ->
     assert server.found_ids("{}") == [trace_id(1)]
 
     for selection in (["--query", '{ "alice" }'], ["--trace-id", trace_id(3)]):
-        done = run_clew("delete", "--url", server.url, *selection)
-        assert done.returncode == 0, done
+        run_checked("delete", "--url", server.url, *selection)
     assert [shown(server, trace) for trace in (1, 2, 3, 4)] == [[], [], [], ["EVE"]]
     wait_until(lambda: stored(server) == 2, "the rewrite")
 

@@ -92,7 +92,7 @@ def shop(clew_of_module):
     for seed in (1, 2):
         sent = subprocess.run(
             [sys.executable, str(SHOP), "--seconds", "4", "--rate", "100", "--seed", str(seed),
-             "--grpc", server.otlp_grpc, "--http", server.otlp_http.removesuffix("/v1/traces")],
+             "--grpc", server.otlp_grpc, "--http", server.otlp_url],
             env=clean_env(), capture_output=True, text=True, timeout=120, check=False)
         assert sent.returncode == 0, sent.stderr
         if seed == 1:

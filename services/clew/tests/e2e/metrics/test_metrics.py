@@ -6,7 +6,7 @@ import time
 import pytest
 
 from dataset import BASE, ERROR, SECOND, SPANS, requests
-from harness import run_clew
+from harness import run_checked
 from ledger import Ledger, request, span
 from streaming import Client
 
@@ -34,18 +34,14 @@ def by_label(series, key):
 
 
 def instant(server, query, **more):
-    answer = server.get("/api/metrics/query", q=query, start=START, end=END, **more)
-    assert answer.status == 200, answer
-    body = answer.json()
+    body = server.get_json("/api/metrics/query", q=query, start=START, end=END, **more)
     assert set(body) == {"series", "metrics"}
     assert all(set(each) == {"labels", "value"} for each in body["series"])
     return body["series"]
 
 
 def ranged(server, query, **more):
-    answer = server.get("/api/metrics/query_range", q=query, **({"start": START, "end": END} | more))
-    assert answer.status == 200, answer
-    return answer.json()["series"]
+    return server.get_json("/api/metrics/query_range", q=query, **({"start": START, "end": END} | more))["series"]
 
 
 def test_every_span_counts_once(filled):
@@ -139,8 +135,7 @@ def test_streams_answer_the_same(filled):
 def test_clew_explain_shows_what_a_query_read(filled):
     since = f"{int(time.time()) - START}s"
     query = f"{{ status = error }} | max_over_time(duration) by ({SERVICE})"
-    shown = run_clew("explain", query, "--url", filled.url, "--since", since)
-    assert shown.returncode == 0, shown.stderr
+    shown = run_checked("explain", query, "--url", filled.url, "--since", since)
     plan, steps = shown.stdout.split("\nstep ", 1)
     assert "look up spans: span:status = error" in plan and "no span is decoded" in plan
     rows = {line[:22].strip(): line[22:].split() for line in steps.splitlines()}

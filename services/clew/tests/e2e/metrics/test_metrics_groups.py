@@ -11,10 +11,9 @@ import pytest
 from opentelemetry.proto.common.v1 import common_pb2
 
 from cluster import Cluster, ClusterLedger, wait_until
-from ledger import Ledger, attribute, request, span
+from ledger import SECOND, Ledger, attribute, request, span
 from matrix import with_sample
 
-SECOND = 10**9
 STEP, STEPS = 60, 5
 START = (int(time.time()) // STEP - 10) * STEP
 END = START + STEP * STEPS

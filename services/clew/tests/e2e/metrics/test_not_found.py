@@ -3,9 +3,7 @@
 import time
 
 from harness import Clew
-from ledger import Ledger, request, span
-
-SERVER, CLIENT, ERROR = 2, 3, 2
+from ledger import CLIENT, ERROR, SERVER, Ledger, request, span
 
 
 def test_only_occasional_404s_leave_an_edge_healthy(server: Clew) -> None:

@@ -1,9 +1,6 @@
 """The Prometheus API: the alerts and budgets that Sloth's dashboards show, and the memory of queries."""
 
 import datetime
-import json
-import pathlib
-import re
 import time
 import urllib.parse
 
@@ -11,6 +8,7 @@ import pytest
 
 from cluster import wait_until
 from harness import http
+from otlp_json import send_spans
 
 CALLS = "traces_spanmetrics_calls_total"
 
@@ -21,10 +19,7 @@ def send(server, spans):
                 "startTimeUnixNano": str(start * 10**9), "endTimeUnixNano": str(start * 10**9 + 10**7),
                 "status": {"code": 2 if has_failed else 0}}
                for number, (name, start, has_failed) in enumerate(spans, 1)]
-    resource = {"attributes": [{"key": "service.name", "value": {"stringValue": "shop"}}]}
-    body = json.dumps({"resourceSpans": [{"resource": resource, "scopeSpans": [{"spans": written}]}]})
-    answer = http("POST", server.otlp_http, body.encode(), {"content-type": "application/json", **server.headers})
-    assert answer.status == 200, answer
+    send_spans(server, written)
 
 
 def post(server, path, **form):
@@ -89,11 +84,6 @@ def balanced_sum(terms):
     return f"({balanced_sum(terms[:half])}+{balanced_sum(terms[half:])})" if half else terms[0]
 
 
-def peak_bytes(server):
-    status = pathlib.Path(f"/proc/{server.process.pid}/status").read_text()
-    return int(re.search(r"VmHWM:\s+(\d+) kB", status)[1]) << 10
-
-
 def test_queries_stay_within_the_memory_for_reads(clew):
     # With one arena, all threads reuse freed memory, so the peak of the process is what was in use.
     server = clew("read_memory_max=64MiB", "querier.query.samples_max=1000000000",
@@ -101,7 +91,7 @@ def test_queries_stay_within_the_memory_for_reads(clew):
     now = int(time.time())
     send(server, [(f"GET /{number}", now - 120, False) for number in range(500)])
     assert values(server, f"sum(increase({CALLS}[1h]))") == [500]
-    before = peak_bytes(server)
+    before = server.peak_bytes()
     assert values(server, f"max_over_time({balanced_sum(['a'] * 240)}[1d:1s])") == []
     # Each of these would need more, most of them gigabytes.
     for query in [
@@ -113,5 +103,5 @@ def test_queries_stay_within_the_memory_for_reads(clew):
     ]:
         answer = post(server, "query", query=query)
         assert answer.status == 422 and "needs more than 32MiB of memory" in answer.text, (query, answer)
-    assert peak_bytes(server) - before < 64 << 20
+    assert server.peak_bytes() - before < 64 << 20
     wait_until(lambda: server.metric("clew_read_memory_bytes") == 0, "all memory is given back")

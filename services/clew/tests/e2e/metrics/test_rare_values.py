@@ -5,9 +5,8 @@ import time
 
 import pytest
 
-from ledger import Ledger, request, span
+from ledger import SECOND, Ledger, request, span
 
-SECOND = 10**9
 ROOT = b"root-001"
 
 

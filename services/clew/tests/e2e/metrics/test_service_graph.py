@@ -7,8 +7,9 @@ from typing import Any
 import pytest
 
 from compaction import FAST, blocks, command, wait_for
-from harness import Clew, http
-from service_graph import CALLS, CLIENT, CONSUMER, GRAPH, PRODUCER, SECOND, SERVER, Sender, Start, edges, increase
+from harness import Clew, Start, http
+from ledger import CLIENT, CONSUMER, PRODUCER, SECOND, SERVER
+from service_graph import CALLS, GRAPH, Sender, edges, increase
 
 
 def fresh_and_flushed(server: Clew) -> Iterator[str]:

@@ -4,12 +4,11 @@ import time
 
 import pytest
 
+from checkpoints import READS, wait_summed
 from cluster import wait_until
-from feature_levels import OLD_RULES, READS, ROUNDS, get
+from feature_levels import OLD_RULES
 from harness import http
-from ledger import Ledger, request, span
-
-CLIENT, PRODUCER, CONSUMER = 3, 4, 5
+from ledger import CLIENT, CONSUMER, PRODUCER, Ledger, request, span
 
 
 class Mails:
@@ -31,7 +30,7 @@ class Mails:
 
     def calls(self):
         query = "sum by (server) (increase(traces_service_graph_request_total[4m])) > 0"
-        series = get(self.server, "/prometheus/api/v1/query", query=query, time=self.end)["data"]["result"]
+        series = self.server.get_complete("/prometheus/api/v1/query", query=query, time=self.end)["data"]["result"]
         return {each["metric"]["server"]: float(each["value"][1]) for each in series}
 
 
@@ -42,9 +41,8 @@ def test_a_block_is_corrected_by_the_rules_that_it_was_counted_with(clew, checkp
     mails = Mails(server)
 
     def settle():
-        rounds = server.metric(ROUNDS)
-        wait_until(lambda: not checkpoints or (server.metric(ROUNDS) > rounds + 1
-                                               and server.metric("clew_querier_unsummed_blocks") == 0), "a checkpoint")
+        if checkpoints:
+            wait_summed(server)
 
     def assert_calls(**expected):
         reads = server.metric(READS)
@@ -83,8 +81,8 @@ def test_error_groups_read_older_names_and_their_queries_find_the_spans(server):
              for number, attributes in enumerate(failures, 1)]
     assert Ledger(server).send(request(spans, "shop"))
     window = {"start": end - 300, "end": end}
-    groups = get(server, "/api/errors", **window)["groups"]
+    groups = server.get_complete("/api/errors", **window)["groups"]
     assert {(group["exception_type"], group["peer"], group["message"]) for group in groups} == {
         ("Declined", "payments", "no funds"), ("UNAVAILABLE", "bank", "")}
     for group in groups:
-        assert len(get(server, "/api/search", q=group["query"], **window)["traces"]) == 1
+        assert len(server.get_complete("/api/search", q=group["query"], **window)["traces"]) == 1

@@ -5,23 +5,18 @@ import lzma
 import time
 from collections import Counter
 from collections.abc import Callable, Iterable
-from typing import Any
 
 import pytest
 from opentelemetry.proto.trace.v1.trace_pb2 import TracesData
 
+from checkpoints import READS, wait_summed
 from cluster import wait_until
-from harness import Clew, assert_ok, http
+from harness import Clew, Json, assert_ok, http
+from otlp_json import key_values
 from repository import TESTS
 from trace_files import attributes, dump
 
 SERVER, CLIENT, PRODUCER, CONSUMER = 2, 3, 4, 5
-READS, ROUNDS = (f"clew_querier_rollup_checkpoint_{name}_total" for name in ["reads", "rounds"])
-Json = dict[str, Any]
-
-
-def typed(key: str, value: str | int) -> Json:
-    return {"key": key, "value": {"intValue" if isinstance(value, int) else "stringValue": value}}
 
 
 class Traffic:
@@ -39,7 +34,7 @@ class Traffic:
         span = {"traceId": parent["traceId"] if parent else f"{number:032x}", "spanId": f"{number:016x}",
                 "parentSpanId": parent["spanId"] if parent else "", "name": name, "kind": kind, "traceState": state,
                 "startTimeUnixNano": base + ms[0] * 10**6, "endTimeUnixNano": base + ms[1] * 10**6,
-                "status": {"code": 2 * failed}, "attributes": [typed(*pair) for pair in (tags or {}).items()]}
+                "status": {"code": 2 * failed}, "attributes": key_values(tags or {})}
         resource = attributes(**{"service.name": service, "deployment.environment.name": environment})
         self.batches.append({"resource": {"attributes": resource},
                              "scopeSpans": [{"scope": {"name": library}, "spans": [span]}]})
@@ -50,10 +45,7 @@ class Traffic:
         assert_ok(http("POST", server.otlp_http, body, {**server.headers, "Content-Type": "application/json"}), "spans")
 
     def get(self, server: Clew, path: str, **parameters: object) -> Json:
-        answer = server.get(path, start=self.end - 300, end=self.end, **parameters)
-        assert_ok(answer, path)
-        assert "X-Clew-Partial" not in answer.headers
-        return answer.json()
+        return server.get_complete(path, start=self.end - 300, end=self.end, **parameters)
 
     def calls(self, server: Clew) -> dict[str, float]:
         query = 'sum by (client, server) (increase(traces_service_graph_request_total{client!="user"}[5m])) > 0'
@@ -143,9 +135,7 @@ def test_split_traces_count_the_same_in_checkpoints_and_merged_blocks(clew: Call
     for part in range(2):
         traffic.send(server, traffic.batches[part::3])
         server.flush()
-    rounds = server.metric(ROUNDS)
-    wait_until(lambda: server.metric(ROUNDS) > rounds + 1 and server.metric("clew_querier_unsummed_blocks") == 0,
-               "a checkpoint")
+    wait_summed(server)
     traffic.send(server, traffic.batches[2::3])
     reads = server.metric(READS)
     assert traffic.calls(server) == expected

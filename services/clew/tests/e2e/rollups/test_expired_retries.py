@@ -5,13 +5,9 @@ import time
 import pytest
 
 from cluster import wait_until
-from compaction import FAST, blocks, command
+from compaction import FAST, command, stored_spans
 from ledger import Ledger, request, span
 from span_counts import counted
-
-
-def stored_spans(server):
-    return sum(block["spans"] for block in blocks(server))
 
 
 def total(server, metric):

@@ -3,8 +3,9 @@
 from pathlib import Path
 
 from compaction import wait_for
-from harness import Clew, http
-from service_graph import CALLS, CLIENT, SECOND, SERVER, Sender, Start, edges, increase
+from harness import Clew, Start, http
+from ledger import CLIENT, SECOND, SERVER
+from service_graph import CALLS, Sender, edges, increase
 
 READS = "clew_querier_merged_rollup_reads_total"
 ROUNDS = "clew_querier_rollup_merge_rounds_total"

@@ -2,7 +2,7 @@
 
 import time
 
-from compaction import FAST, blocks, command, wait_for, wait_for_deletions
+from compaction import FAST, blocks, command, files_with, wait_for, wait_for_deletions
 from harness import http, run_clew
 from ledger import Ledger, request, span
 from span_counts import counted
@@ -39,13 +39,8 @@ def delete(server, *arguments):
 
 
 def find_on_disk(server, text):
-    """Files with the text, and the log. Blocks are compressed, so this shows nothing about them."""
-    def has_text(path):
-        try:
-            return text.encode() in path.read_bytes()
-        except (FileNotFoundError, IsADirectoryError):
-            return False
-    return [path for path in [server.log, *server.data.rglob("*")] if has_text(path)]
+    """Files with the text, and the log."""
+    return files_with(text, server.data) + ([server.log] if text in server.log_text() else [])
 
 
 def test_the_name_of_sampled_traces_is_deleted_and_totals_stay(clew):

@@ -2,7 +2,6 @@
 
 import json
 from collections import Counter
-from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 from urllib.parse import parse_qsl
@@ -12,12 +11,11 @@ import pytest
 from checkpoints import READS, SETTINGS, flush_and_sum
 from cluster import Cluster
 from compaction import FAST, blocks, wait_for
-from harness import Clew, run_clew
+from harness import Clew, Start, run_clew
 from released_data import RELEASES, unpack
 from shop_pages import send_recording
 from usage_data import SECRETS, UsageLedger, add_faults, add_fleet
 
-Starter = Callable[..., Clew]
 # Stores the secrets that usage is to find.
 UNMASKED = "distributor.redaction.mask_secrets=false"
 
@@ -41,7 +39,7 @@ def assert_matches(ledger: UsageLedger, **parameters: object) -> dict[str, Any]:
 
 
 @pytest.mark.parametrize(("services", "spans"), [(100, 2_000), pytest.param(1_000, 5_000, marks=pytest.mark.long)])
-def test_bytes_are_those_of_the_ledger_and_rare_faults_are_found(clew: Starter, services: int, spans: int) -> None:
+def test_bytes_are_those_of_the_ledger_and_rare_faults_are_found(clew: Start, services: int, spans: int) -> None:
     # Sampling ends after half of the timeout, which a busy machine must not reach.
     server = clew("querier.query_timeout=5m", UNMASKED)
     ledger = UsageLedger(server)
@@ -64,7 +62,7 @@ def test_bytes_are_those_of_the_ledger_and_rare_faults_are_found(clew: Starter, 
         ("GET /users/*", 6)]
 
 
-def test_stored_bytes_are_those_of_the_bucket_and_grow_until_the_retention(clew: Starter) -> None:
+def test_stored_bytes_are_those_of_the_bucket_and_grow_until_the_retention(clew: Start) -> None:
     server = clew("compactor.retention.age=10d")
     window = dict(parse_qsl(send_recording(server, "healthy")))
 
@@ -105,7 +103,7 @@ def test_a_retry_counts_once_and_the_range_before_is_compared(server: Clew) -> N
     assert row["previous_bytes"] == before.services["shop"]["bytes"]
 
 
-def test_sums_survive_a_crash_merges_and_retention(clew: Starter) -> None:
+def test_sums_survive_a_crash_merges_and_retention(clew: Start) -> None:
     server = clew(*FAST)
     ledger = UsageLedger(server)
     spans = [ledger.span(body=ledger.text(3_000), user=ledger.text(8), cart=ledger.text(10)) for _ in range(60)]
@@ -131,7 +129,7 @@ def test_sums_survive_a_crash_merges_and_retention(clew: Starter) -> None:
     assert assert_matches(ledger)["inspected_spans"] == 0
 
 
-def test_sums_are_the_same_from_the_checkpoints_of_several_shards(clew: Starter) -> None:
+def test_sums_are_the_same_from_the_checkpoints_of_several_shards(clew: Start) -> None:
     server = clew(*SETTINGS, "metastore.shards=4")
     ledger = UsageLedger(server)
     for _ in range(3):
@@ -144,7 +142,7 @@ def test_sums_are_the_same_from_the_checkpoints_of_several_shards(clew: Starter)
 
 
 @pytest.mark.long
-def test_every_node_of_a_cluster_has_the_sums_of_all(clew: Starter) -> None:
+def test_every_node_of_a_cluster_has_the_sums_of_all(clew: Start) -> None:
     cluster = Cluster(clew)
     cluster.wait_healthy()
     ledger = UsageLedger(cluster.nodes[0])
@@ -156,7 +154,7 @@ def test_every_node_of_a_cluster_has_the_sums_of_all(clew: Starter) -> None:
         ledger.server.flush()
 
 
-def test_rules_work_when_they_are_pasted(clew: Starter, tmp_path: Path) -> None:
+def test_rules_work_when_they_are_pasted(clew: Start, tmp_path: Path) -> None:
     def send(server: Clew) -> UsageLedger:
         ledger = UsageLedger(server.as_tenant("shop"))
         name = """it's: "a" #name.+ /"""
@@ -216,7 +214,7 @@ def test_the_healthy_shop_has_only_its_true_fault(server: Clew) -> None:
     assert faults_in(usage) == {("catalog", "traced_twice")}
 
 
-def test_data_of_an_earlier_release_gets_marked_estimates(clew: Starter) -> None:
+def test_data_of_an_earlier_release_gets_marked_estimates(clew: Start) -> None:
     server = clew("multitenancy_enabled=true", "compactor.retention.rollups=36500d", run=False)
     unpack("d964a46", "one", server.dir)
     server.start()

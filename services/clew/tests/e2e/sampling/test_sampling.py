@@ -5,7 +5,7 @@ import time
 
 import ledger as books
 from cluster import wait_rounds
-from harness import http, run_clew
+from harness import http, run_checked, run_clew
 from ledger import Ledger
 from compaction import FAST, settle, wait_for
 from sampling import counted, sampled
@@ -67,8 +67,7 @@ def test_what_rules_keep_stays_whole_and_the_rest_is_thinned_out(clew):
         assert by_id.json().get("weight") == trace.get("weight"), (trace, by_id)
         assert by_id.headers.get("x-clew-weight") == server.get(f"/api/traces/{trace['traceID']}").headers.get(
             "x-clew-weight") == (str(trace["weight"]) if "weight" in trace else None)
-    checked = run_clew("fsck", "--verify", "--data-dir", str(server.data), "--addr", server.rpc_addr)
-    assert checked.returncode == 0, checked.stdout + checked.stderr
+    run_checked("fsck", "--verify", "--data-dir", str(server.data), "--addr", server.rpc_addr)
 
 
 def test_parts_that_lie_apart_are_judged_together(clew):
@@ -100,8 +99,7 @@ def test_rules_are_tried_before_they_are_turned_on(clew, tmp_path):
     rules = tmp_path / "rules.txt"
     rules.write_text("# errors stay\nkeep all when { status = error }\nkeep none after 3h\n")
     where = ["--addr", server.rpc_addr, "--data-dir", str(server.data)]
-    tried = run_clew("sampling", "try", str(rules), *where)
-    assert tried.returncode == 0, tried.stderr
+    tried = run_checked("sampling", "try", str(rules), *where)
     assert "8 traces with 24 spans" in tried.stdout and "3h\t37.5%\t37.5%" in tried.stdout, tried.stdout
     assert all(trace in tried.stdout for trace in failed + others)
     setting = ["--set", 'compactor.sampling.rules=["keep none after 3h"]']

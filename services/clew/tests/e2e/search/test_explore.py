@@ -13,9 +13,9 @@ import pytest
 from assistant import Assistant
 from cluster import Cluster, ClusterLedger, when_complete
 from harness import Clew, assert_ok, run_clew
-from ledger import Ledger, request, span
+from ledger import SECOND, Ledger, request, span
 from search_box import translate
-from sorted_traces import SECOND, SentTrace, read_page, store
+from sorted_traces import SentTrace, read_page, store
 
 
 @dataclasses.dataclass

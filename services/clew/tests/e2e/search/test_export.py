@@ -23,13 +23,12 @@ import requests
 from cluster import Cluster, ClusterLedger
 from compaction import FAST, bucket, settle, wait_for
 from damage import deleted, everywhere, two_blocks
-from harness import BINARY, clean_env, http, run_clew
-from ledger import Ledger, attribute, request, span
+from harness import BINARY, clean_env, http, run_checked, run_clew
+from ledger import SECOND, Ledger, attribute, request, span
 from repository import ROOT
 from sampling import sampled
 
 GUIDE = ROOT / "docs/guides/export.md"
-SECOND = 1_000_000_000
 FORMATS = ["parquet", "jsonl", "csv", "otlp-json", "otlp-proto"]
 # Small batches and row groups, so that a test has many of them.
 LITTLE_MEMORY = "read_memory_max=32MiB"
@@ -292,8 +291,7 @@ def test_flushes_merges_and_deletions_during_an_export(clew):
     send(server, in_head[::20] + in_block[::20])
     server.flush()
     removed = in_block.pop(7)
-    done = run_clew("delete", "--trace-id", removed.trace_id.hex(), "--url", server.url)
-    assert done.returncode == 0, done.stderr
+    run_checked("delete", "--trace-id", removed.trace_id.hex(), "--url", server.url)
     wait_for(lambda: not before & bucket(server), "the first block is merged and removed")
     assert keys(map(json.loads, response.read().splitlines())) == keys_of(in_block + in_head)
     settle(server)
@@ -306,8 +304,7 @@ def test_a_deletion_applies_to_a_block_that_is_still_there(clew):
     spans = sorted(send_large(server, range(1_200)), key=lambda each: each.trace_id)
     server.flush()
     response = open_export(server, "{}")
-    done = run_clew("delete", "--trace-id", spans.pop().trace_id.hex(), "--url", server.url)
-    assert done.returncode == 0, done.stderr
+    run_checked("delete", "--trace-id", spans.pop().trace_id.hex(), "--url", server.url)
     assert keys(map(json.loads, response.read().splitlines())) == keys_of(spans)
 
 

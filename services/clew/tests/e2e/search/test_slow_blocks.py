@@ -16,10 +16,9 @@ from cluster import when_complete
 from compaction import blocks
 from faulty_store import FaultyStore
 from harness import http, run_clew
-from ledger import Ledger, request, span
+from ledger import MINUTE, SECOND, Ledger, request, span
 from stores import moto, s3_settings
 
-SECOND, MINUTE = 10**9, 60 * 10**9
 ROOT = b"root-001"
 
 

@@ -7,9 +7,9 @@ import pytest
 
 from cluster import Cluster, ClusterLedger, wait_until, when_complete
 from compaction import FAST, blocks
-from ledger import Ledger, request, span
+from ledger import SECOND, Ledger, request, span
 from matrix import with_sample
-from sorted_traces import SECOND, ids, make_traces, plain_sort, read_page, store
+from sorted_traces import ids, make_traces, plain_sort, read_page, store
 
 ORDERS = list(itertools.product(["start", "duration", "spans"], ["asc", "desc"]))
 

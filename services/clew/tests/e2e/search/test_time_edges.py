@@ -4,9 +4,7 @@ import datetime
 
 import pytest
 
-from ledger import Ledger, request, span
-
-SECOND = 10**9
+from ledger import SECOND, Ledger, request, span
 
 
 @pytest.mark.parametrize("edge", ["2024-05-17T13:00Z", "2024-03-01T00:00Z", "2025-01-01T00:00Z"])

@@ -6,7 +6,7 @@ import base64
 import pytest
 
 from dataset import SPANS, TRACES, requests
-from harness import run_clew
+from harness import run_checked, run_clew
 from ledger import Ledger
 
 
@@ -23,9 +23,7 @@ def filled(clew_of_module):
 def kept(server, key, **parameters):
     """Keys of the spans that stay, and the message."""
     names = {span.id: span.key for span in TRACES[key].spans}
-    answer = server.get(f"/api/v2/traces/{TRACES[key].id}", **parameters)
-    assert answer.status == 200, answer
-    body = answer.json()
+    body = server.get_json(f"/api/v2/traces/{TRACES[key].id}", **parameters)
     spans = [span for resource in body["trace"]["resourceSpans"]
              for scope in resource["scopeSpans"] for span in scope["spans"]]
     found = sorted(names[base64.b64decode(span["spanId"]).hex()] for span in spans)
@@ -81,9 +79,7 @@ def test_wrong_filters_are_refused(filled, parameters, part):
 
 
 def values(server, tag, query):
-    answer = server.get(f"/api/v2/search/tag/{tag}/values", q=query)
-    assert answer.status == 200, answer
-    return sorted(value["value"] for value in answer.json()["tagValues"])
+    return sorted(value["value"] for value in server.get_json(f"/api/v2/search/tag/{tag}/values", q=query)["tagValues"])
 
 
 @pytest.mark.parametrize("query, want", [
@@ -157,8 +153,7 @@ def test_split_traces_are_gathered_with_the_named_fields_only(server):
 
 
 def test_the_command_explains_too(filled):
-    done = run_clew("explain", '{ kind = server } > { }', "--url", filled.url, "--limit", "5")
-    assert done.returncode == 0, done
+    done = run_checked("explain", '{ kind = server } > { }', "--url", filled.url, "--limit", "5")
     assert "filter 1: look up spans: span:kind = server" in done.stdout
     assert "search blocks" in done.stdout and done.stdout.endswith(" traces\n")
     wrong = run_clew("explain", "{ .a = }", "--url", filled.url)

@@ -25,7 +25,6 @@ SERVERS = Filter("{ kind = server }", lambda s: s.kind == SERVER)
 CLIENTS = Filter("{ kind = client }", lambda s: s.kind == CLIENT)
 LATE = Filter("{ name =~ `.*[23]` }", lambda s: s.name[-1:] in ("2", "3"))
 SLOW = Filter("{ duration >= 10ms }", lambda s: s.duration >= 10 * MS)
-NUMBERS = Filter("{ span.n != nil }", lambda s: "n" in s.attrs)
 FILTERS = [EVERY, NEVER, ROOTS, SHOP, TREE, ERRORS, SERVERS, CLIENTS, LATE, SLOW]
 
 PAIRS = [Binary(op, left, right)

@@ -57,9 +57,7 @@ def scalar(value):
     ("{} | sum_over_time(span.cost) by (resource.service.name)", {("shop",): 3.5}),
 ])
 def test_metrics_use_the_matching_event_or_link(filled, query, want):
-    answer = filled.get("/api/metrics/query", q=query, start=NOW - 600, end=NOW)
-    assert answer.status == 200, answer
-    series = answer.json()["series"]
+    series = filled.get_json("/api/metrics/query", q=query, start=NOW - 600, end=NOW)["series"]
     assert {tuple(scalar(label["value"]) for label in one["labels"]): one["value"] for one in series} == want
 
 

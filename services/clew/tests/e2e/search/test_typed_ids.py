@@ -5,7 +5,7 @@ from collections.abc import Callable
 
 import pytest
 
-from harness import Clew, assert_ok, run_clew
+from harness import Clew, assert_ok, run_checked
 from ledger import Ledger, attribute, request, span
 from search_box import translate
 
@@ -59,8 +59,7 @@ def send_all(server: Clew) -> None:
 
 
 def command(server: Clew, *arguments: str, code: int = 0) -> str:
-    done = run_clew(*arguments, "--url", server.url)
-    assert done.returncode == code, done.stderr
+    done = run_checked(*arguments, "--url", server.url, code=code)
     return done.stdout + done.stderr
 
 

@@ -6,8 +6,9 @@ from collections.abc import Callable
 import pytest
 
 from assistant import Assistant
-from harness import Clew, assert_ok, run_clew
-from logged_traces import RANGE, Json, pairs, post, record, send, span
+from harness import Clew, Json, assert_ok, run_clew
+from logged_traces import RANGE, record, send, span
+from otlp_json import key_values, post, send_spans
 from search_box import translate
 
 DECLINED, PROXIED, CONSUMED, ORDERED = 1, 2, 3, 4
@@ -22,17 +23,16 @@ SEARCHES = {
 
 
 def send_all(server: Clew) -> None:
-    unnumbered = {"severityNumber": 0, "severityText": "dpanic", "attributes": pairs({"OrderId": 8123})}
+    unnumbered = {"severityNumber": 0, "severityText": "dpanic", "attributes": key_values({"OrderId": 8123})}
     send(server, span(DECLINED), record(DECLINED, 1, 5, "INFO", "Order {OrderId} was declined") | unnumbered,
-         span(PROXIED, attributes=pairs({"http.status_code": "503", "ids": ["r-77"]})),
+         span(PROXIED, attributes=key_values({"http.status_code": "503", "ids": ["r-77"]})),
          record(PROXIED, 1, 5, "WARN", "slow"), span(CONSUMED, 2, name="consume"),
          span(CONSUMED, 3, name="handle", parentSpanId=f"{2:016x}"), span(ORDERED), span(ORDERED, 2))
     steps = [record(ORDERED, 1 + step % 2, 7, "INFO", f"step {step}") for step in range(12)]
     # The last request is a retry.
     for batch in (steps[:8], steps[8:], steps[:8]):
         send(server, *batch)
-    resource = {"attributes": pairs({"service.name": "billing", "deployment.environment": "production"})}
-    post(server, server.otlp_http, {"resourceSpans": [{"resource": resource, "scopeSpans": [{"spans": [span(9)]}]}]})
+    send_spans(server, [span(9)], "billing", {"deployment.environment": "production"})
 
 
 @pytest.fixture(scope="module", params=["head", "block"])
@@ -82,7 +82,7 @@ def test_an_environment_is_one_group_whichever_attribute_names_it(server: Clew) 
     old, new = "deployment.environment", "deployment.environment.name"
     resources = [{old: "production"}, {new: "production"}, {old: "prod", new: "production"}, {old: "staging"}, {}]
     for trace, attributes in enumerate(resources, 1):
-        resource = {"attributes": pairs({"service.name": f"service-{trace}", **attributes})}
+        resource = {"attributes": key_values({"service.name": f"service-{trace}", **attributes})}
         spans = {"resource": resource, "scopeSpans": [{"spans": [span(trace)]}]}
         post(server, server.otlp_http, {"resourceSpans": [spans]})
 

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from matrix import with_sample
-from real_shop import NODES, get, otlp_url
+from real_shop import NODES
 
 # isort: split
 from replay import Phase, replay
@@ -33,7 +33,7 @@ SCENARIOS = {
 def send(server: Any, phases: list[Phase], rate: float = RATE) -> list[tuple[int, int]]:
     """Every run cuts the same traces into the same minutes. The last one is incomplete."""
     end = (int(time.time()) // 60 - 2) * 60 + 25
-    return replay(otlp_url(server), server.headers["x-scope-orgid"], phases, end, rate).phases
+    return replay(server.otlp_url, server.headers["x-scope-orgid"], phases, end, rate).phases
 
 
 def assert_diagnosis(found: Json, phases: list[Phase], times: list[tuple[int, int]]) -> None:
@@ -54,7 +54,7 @@ def assert_query_selects(server: Any, cause: Json) -> None:
     if cause["kind"] in ("traffic", "queue"):
         return
     start, end = (int(datetime.fromisoformat(cause[key]).timestamp()) for key in ("since", "until"))
-    traces = get(server, "/api/search", q=cause["query"], start=start, end=end, limit=2_000)["traces"]
+    traces = server.get_json("/api/search", q=cause["query"], start=start, end=end, limit=2_000)["traces"]
     assert cause["examples"]["bad"]["trace_id"].lstrip("0") in {trace["traceID"].lstrip("0") for trace in traces}
     # A delay also hits other operations than the one that the query names, and some only slightly.
     fewest = 0.6 if cause["kind"] in ("error", "more_calls") else 0.2
@@ -65,7 +65,7 @@ def assert_query_selects(server: Any, cause: Json) -> None:
     SCENARIOS, "noise.dropped-index", "hung-server", "small-pool", "busy-workers", "expired-sessions.stopped-redis"))
 def test_the_first_cause_is_the_fault(server: Any, name: str) -> None:
     times = send(server, SCENARIOS[name])
-    found = get(server, "/api/diagnose", end=times[-1][1])
+    found = server.get_json("/api/diagnose", end=times[-1][1])
     assert_diagnosis(found, SCENARIOS[name], times)
     for cause in found["causes"]:
         assert_query_selects(server, cause)
@@ -74,10 +74,10 @@ def test_the_first_cause_is_the_fault(server: Any, name: str) -> None:
 def test_a_logged_exception_names_failures_that_are_over(server: Any) -> None:
     _, (onset, recovery), (_, end) = send(
         server, [Phase("healthy", 5), Phase("failing-payments", 4), Phase("healthy", 4)])
-    found = get(server, "/api/diagnose", end=end)
+    found = server.get_json("/api/diagnose", end=end)
     (cause,) = found["causes"]
     assert_cause(cause, "failing-payments", onset)
     assert cause["ended"] and is_near(cause["until"], recovery)
     assert found["verdict"].startswith("payments failed in ") and found["verdict"].endswith(" UTC")
-    assert cause["affected"]["failed"] == get(server, "/api/errors", service="payments", end=end)["total"]
+    assert cause["affected"]["failed"] == server.get_json("/api/errors", service="payments", end=end)["total"]
     assert cause["affected"]["failed"] < cause["affected"]["requests"]

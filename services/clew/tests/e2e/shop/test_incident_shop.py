@@ -6,7 +6,6 @@ from typing import Any
 import pytest
 
 from matrix import with_sample
-from real_shop import otlp_url
 from recorded_faults import FAULTS, RATE, assert_cause, is_near
 from watched_service import list_incidents, wait_judged
 
@@ -17,7 +16,7 @@ HEALTHY = Phase("healthy", 8)
 
 
 def watch(server: Any, phases: list[Phase], end: int) -> list[dict[str, Any]]:
-    replay(otlp_url(server), server.headers["x-scope-orgid"], phases, end, RATE, seed=len(phases))
+    replay(server.otlp_url, server.headers["x-scope-orgid"], phases, end, RATE, seed=len(phases))
     wait_judged(server)
     return list_incidents(server)
 

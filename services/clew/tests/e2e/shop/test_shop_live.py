@@ -5,7 +5,7 @@ import time
 import pytest
 
 from cluster import wait_until
-from real_shop import BUGS, assert_logged_exception, map_counts, otlp_url
+from real_shop import BUGS, assert_logged_exception, map_counts
 
 # isort: split
 from live_shop import is_installed, running_shop
@@ -45,7 +45,7 @@ def wait_for_idle_minute(shop):
 @pytest.mark.parametrize("name", ["bad-input", "exceptions-as-logs"])
 def test_sdks_need_only_the_endpoint(clew, name):
     server = clew()
-    with running_shop(otlp_url(server), collector=False) as shop:
+    with running_shop(server.otlp_url, collector=False) as shop:
         start = next_minute() - 60
         run_experiment(shop, name)
         window, ledger = {"start": start, "end": next_minute()}, shop.ledger()
@@ -60,7 +60,7 @@ def test_sdks_need_only_the_endpoint(clew, name):
 
 def test_behind_a_collector_the_map_equals_the_ledger_and_so_does_a_new_recording(clew, server, tmp_path):
     live = clew()
-    with running_shop(otlp_url(live)) as shop:
+    with running_shop(live.otlp_url) as shop:
         # The libraries make calls of their own when they start, which no ledger has.
         run_experiment(shop, "cold-start", seconds=3)
         start, first_line = wait_for_idle_minute(shop)
@@ -74,6 +74,6 @@ def test_behind_a_collector_the_map_equals_the_ledger_and_so_does_a_new_recordin
 
         wait_until(equals_ledger, "the counts of the ledger")
 
-    replay_once(otlp_url(server), server.headers["x-scope-orgid"], "missing-column", start, directory=tmp_path)
+    replay_once(server.otlp_url, server.headers["x-scope-orgid"], "missing-column", start, directory=tmp_path)
     recorded = load_manifest(tmp_path)["missing-column"].ledger
     assert map_counts(server, {"start": start - 300, "end": start}) == (recorded.requests, recorded.calls)

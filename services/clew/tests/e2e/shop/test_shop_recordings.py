@@ -7,7 +7,7 @@ import time
 import pytest
 
 from matrix import with_sample
-from real_shop import BUGS, SHOP, assert_logged_exception, events_of, get, map_counts, otlp_url, own_failures
+from real_shop import BUGS, SHOP, assert_logged_exception, events_of, map_counts, own_failures
 
 # isort: split
 from recording import RECORDINGS, load_manifest
@@ -22,7 +22,7 @@ WITH_LOST_SERVER = {"hung-server", "crash-loop", "stopped-service"}
 def send(server, name, minutes_ago=1):
     """Returns a time range with only this recording, which crosses the start of a minute."""
     minute = (int(time.time()) // 60 - minutes_ago) * 60
-    replay_once(otlp_url(server), server.headers["x-scope-orgid"], name, minute + 5)
+    replay_once(server.otlp_url, server.headers["x-scope-orgid"], name, minute + 5)
     return {"start": minute - 180, "end": minute + 60}
 
 
@@ -52,7 +52,7 @@ def test_the_map_equals_the_ledger(server, name):
     ("wrong-token", "orders -> payments", "POST /api/checkout"),
 ])
 def test_each_failed_request_counts_once_and_a_fault_is_one_group(server, name, call, route):
-    errors, ledger = get(server, "/api/errors", **send(server, name)), MANIFEST[name].ledger
+    errors, ledger = server.get_json("/api/errors", **send(server, name)), MANIFEST[name].ledger
     assert errors["total"] == ledger.requests["traefik"][1], errors["groups"]
     largest = max(errors["groups"], key=lambda group: group["count"])
     assert largest["count"] == ledger.calls[call][1]
@@ -63,7 +63,7 @@ def test_each_failed_request_counts_once_and_a_fault_is_one_group(server, name, 
 def test_two_type_errors_of_one_route_are_two_groups(server):
     start = send(server, "bad-input", minutes_ago=2)["start"]
     end = send(server, "failing-release")["end"]
-    groups = get(server, "/api/errors", service="frontend", start=start, end=end)["groups"]
+    groups = server.get_json("/api/errors", service="frontend", start=start, end=end)["groups"]
     assert sorted(re.search(r"'(\w+)'", group["example_message"])[1] for group in groups) == ["address", "coupon"]
     failures = sum(own_failures(MANIFEST[name].ledger, "frontend") for name in ("bad-input", "failing-release"))
     assert sum(group["count"] for group in groups) == failures
@@ -86,7 +86,7 @@ def test_an_exception_that_javas_agent_sends_as_a_log_record(server):
     assert len(found) == failures > 0
     (event,) = [event for span, event in events_of(server, found[0], "orders") if span.name == "INSERT sales.orders"]
     assert event["exception.type"] == "org.postgresql.util.PSQLException" and "log.severity_number" in event
-    groups = get(server, "/api/errors", **window)["groups"]
+    groups = server.get_json("/api/errors", **window)["groups"]
     named = [(each["exception_type"], each["count"]) for each in groups if "check constraint" in each["message"]]
     assert named == [(event["exception.type"], failures)], groups
 
@@ -94,7 +94,7 @@ def test_an_exception_that_javas_agent_sends_as_a_log_record(server):
 def test_a_scenario_has_each_recording_in_its_phase(server):
     end = int(time.time()) // 60 * 60
     phases = [Phase("harmless-release", 1), Phase("missing-column", 1), Phase("harmless-release", 1)]
-    sent = replay(otlp_url(server), server.headers["x-scope-orgid"], phases, end, rate=50)
+    sent = replay(server.otlp_url, server.headers["x-scope-orgid"], phases, end, rate=50)
     assert sent.phases == [(end - 180, end - 120), (end - 120, end - 60), (end - 60, end)]
     traces = server.search('{ "UndefinedColumn" }', limit=500, start=end - 180, end=end)["traces"]
     assert {int(trace["startTimeUnixNano"]) // 10**9 // 60 * 60 for trace in traces} == {end - 120}

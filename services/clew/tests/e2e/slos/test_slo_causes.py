@@ -3,10 +3,9 @@
 import json
 import time
 
-from harness import Clew, http, run_clew
-from ledger import Ledger
+from harness import Clew, http, run_checked
+from ledger import MINUTE, Ledger
 from slos import ERROR, requests
-from storefront import MINUTE
 
 
 def set_slo(server: Clew, name: str, **fields: object) -> None:
@@ -26,8 +25,7 @@ def test_the_list_has_the_worst_first_and_silence_is_not_fine(server: Clew) -> N
         set_slo(server, service, service=service)
 
     def slo(*words: str, code: int = 0) -> str:
-        done = run_clew("slo", *words, "--url", server.url, "--tenant", server.headers["x-scope-orgid"])
-        assert done.returncode == code, done
+        done = run_checked("slo", *words, "--url", server.url, "--tenant", server.headers["x-scope-orgid"], code=code)
         return done.stdout + done.stderr
 
     assert [" ".join(line.split()) for line in slo("list").splitlines()[1:7]] == [

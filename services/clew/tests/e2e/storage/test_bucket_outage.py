@@ -4,38 +4,23 @@ import contextlib
 import shutil
 import threading
 import time
-from collections.abc import Callable, Iterator
 from typing import Any
 
 import pytest
 
 from checkpoints import SETTINGS, flush_and_sum
 from cluster import wait_until, when_complete
-from faulty_store import FaultyStore
-from harness import Clew, http, run_clew
+from faulty_store import OVER_QUOTA, FaultyStore
+from harness import Clew, Start, http, run_checked, run_clew
 from ledger import Ledger, request, span
 from slo_counts import BY_ATTRIBUTE, define, send
 from slos import slos
-from stores import moto, s3_settings
+from stores import s3_settings
 
-Start = Callable[..., Clew]
 NO_KEY = b"<Error><Code>KMS.NotFoundException</Code><Message>Invalid keyId</Message></Error>"
-OVER_QUOTA = b"<Error><Code>XMinioAdminBucketQuotaExceeded</Code></Error>"
 SHORT_GRACE = ("compactor.grace=7s", "querier.query_timeout=3s", "querier.view_age_max=3s")
 NO_CHECKSUM = (b"<Error><Code>InvalidRequest</Code><Message>Content-MD5 OR x-amz-checksum- HTTP header is required "
                b"for Put Object requests with Object Lock parameters</Message></Error>")
-
-
-@pytest.fixture(scope="module")
-def store() -> Iterator[Any]:
-    with contextlib.closing(moto()) as started:
-        yield started
-
-
-@pytest.fixture
-def proxy(store: Any) -> Iterator[FaultyStore]:
-    with contextlib.closing(FaultyStore(store.port)) as started:
-        yield started
 
 
 def start(clew: Start, proxy: FaultyStore, *settings: str, **options: Any) -> Clew:
@@ -155,8 +140,7 @@ def test_object_lock_gets_checksums_and_loopback_gets_no_proxy(clew: Start, prox
         server.flush()
         ledger.verify()
         for command in (["health"], ["search", "{}"]):
-            done = run_clew(*command, "--url", server.url, env=env)
-            assert done.returncode == 0, done
+            run_checked(*command, "--url", server.url, env=env)
         assert proxied == []
         run_clew("search", "{}", "--url", "http://clew.invalid", env=env)
         assert proxied and all(path.startswith("http://clew.invalid/") for path in proxied)
@@ -173,8 +157,7 @@ def test_a_full_bucket_is_reported_and_can_be_freed(clew: Start, proxy: FaultySt
     ledger.connect()
     ledger.verify()
     assert "the bucket is full" in server.get("/status/health").text
-    limited = run_clew("tenant", "set", "single-tenant", "--retention-bytes", "1", "--addr", server.rpc_addr)
-    assert limited.returncode == 0, limited
+    run_checked("tenant", "set", "single-tenant", "--retention-bytes", "1", "--addr", server.rpc_addr)
     wait_until(lambda: "deleted replaced and expired objects" in server.log_text(), "retention makes room")
     proxy.rejects = lambda _: None
     wait_until(lambda: "Clew is healthy" in server.get("/status/health").text, "the bucket has room")

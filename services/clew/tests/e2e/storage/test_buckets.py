@@ -7,7 +7,7 @@ import pytest
 
 import compaction as life
 from faulty_store import FaultyStore
-from harness import run_clew
+from harness import run_checked, run_clew
 from ledger import Ledger
 from matrix import with_sample
 from stores import STORES, moto
@@ -30,8 +30,7 @@ def test_a_blocks_life(clew, store):
     ledger = Ledger(server)
     life.fill(ledger, server, 6)
     gone = sorted(ledger.acked)[0]
-    done = run_clew("delete", "--url", server.url, "--trace-id", gone)
-    assert done.returncode == 0, done.stderr
+    run_checked("delete", "--url", server.url, "--trace-id", gone)
     del ledger.acked[gone]
     assert server.get(f"/api/traces/{gone}").status == 404
     ledger.verify()

@@ -8,10 +8,10 @@ import duckdb
 import pytest
 
 import ledger as books
-from harness import http, run_clew
+from harness import http, run_checked, run_clew
 from ledger import Ledger
 from matrix import with_sample
-from compaction import FAST, blocks, bucket, command, fill, settle, wait_for, wait_for_deletions
+from compaction import FAST, blocks, bucket, command, fill, settle, stored_spans, wait_for, wait_for_deletions
 
 
 def parked(server):
@@ -28,7 +28,7 @@ def test_flushes_become_one_block_and_nothing_changes_for_readers(clew):
     ledger.verify()
     ledger.verify_search()
     assert max(block["level"] for block in blocks(server)) == 2
-    assert sum(block["spans"] for block in blocks(server)) == sum(map(len, ledger.acked.values()))
+    assert stored_spans(server) == sum(map(len, ledger.acked.values()))
     checked = command(server, "fsck", "--verify", "--data-dir", str(server.data))
     assert checked.returncode == 0, checked.stdout + checked.stderr
     assert "0 orphans, 0 foreign, 0 broken" in checked.stdout
@@ -263,8 +263,7 @@ def test_a_tenant_is_removed_whole(clew):
         assert goes.send(goes.batch(number=number))
         server.flush()
     assert goes.send(goes.batch(number=5))
-    removed = run_clew("tenant", "remove", "goes", "--url", server.url)
-    assert removed.returncode == 0, removed.stderr
+    run_checked("tenant", "remove", "goes", "--url", server.url)
     headers = {"X-Scope-OrgID": "goes"}
     assert server.found_ids("{}", headers=headers, limit=1_000) == []
     for trace in list(goes.acked)[:5]:

@@ -22,10 +22,6 @@ def footer(path):
     flip(path, range(max(0, size - 40), size))
 
 
-def longer(path):
-    path.write_bytes(path.read_bytes() + b"\0" * 100)
-
-
 @pytest.mark.parametrize("damage", [everywhere, cut_off, emptied, footer, deleted])
 def test_a_damaged_block_is_named_and_the_rest_is_found(clew, damage):
     server, early, late, second = two_blocks(clew)

@@ -8,23 +8,14 @@ import pytest
 
 from checkpoints import flush_and_sum
 from cluster import Cluster, ClusterLedger, wait_until
-from compaction import FAST, blocks, command, wait_for_deletions
-from harness import http, run_clew
+from compaction import FAST, blocks, command, files_with, wait_for_deletions
+from harness import http, run_checked
 from ledger import Ledger, request, span
 from span_counts import counted
 
 # Compression must leave it as it is, or a search of the files would prove nothing.
 ADDRESS = "Jq7xW-zK4@v9Yb.org"
 NAME = f"GET /user/{ADDRESS}"
-
-
-def files_with(text, *directories):
-    def has_text(path):
-        try:
-            return text.encode() in path.read_bytes()
-        except (FileNotFoundError, IsADirectoryError):
-            return False
-    return [path for directory in directories for path in directory.rglob("*") if has_text(path)]
 
 
 def send(ledger, name="GET /", resource=None, **attributes):
@@ -40,9 +31,7 @@ def send_address(ledger):
 
 
 def delete(server, *arguments):
-    done = run_clew("delete", "--url", server.url, *arguments)
-    assert done.returncode == 0, done
-    return done
+    return run_checked("delete", "--url", server.url, *arguments)
 
 
 def span_names(server):

@@ -1,6 +1,5 @@
 """A single node without a volume: whatever it has acknowledged is in the bucket when it has stopped."""
 
-import contextlib
 import shutil
 import threading
 import time
@@ -8,25 +7,12 @@ import time
 import pytest
 
 from cluster import wait_until, when_complete
-from faulty_store import FaultyStore
 from harness import http, run_clew
 from ledger import Ledger
-from stores import moto, s3_settings
+from stores import s3_settings
 
 FLUSHED = "all spans are in the bucket"
 SLO = b'{"service": "shop", "faster_than": "1s", "target": 99}'
-
-
-@pytest.fixture(scope="module")
-def store():
-    with contextlib.closing(moto()) as started:
-        yield started
-
-
-@pytest.fixture
-def proxy(store):
-    with contextlib.closing(FaultyStore(store.port)) as started:
-        yield started
 
 
 @pytest.fixture

@@ -42,24 +42,20 @@ def flush_other_spans(server, ledger):
 
 def count(server):
     """What each kind of query makes of the spans of the service."""
-    def get(path, **parameters):
-        answer = server.get(path, **parameters)
-        assert answer.status == 200 and "X-Clew-Partial" not in answer.headers, answer
-        return answer.json()
-
     minute = int(time.time()) // 60 * 60
 
     def count_over_time(hint):
         query = '{ resource.service.name = "shop" } | count_over_time()' + hint
-        answer = get("/api/metrics/query_range", q=query, step=60, start=minute - 6 * 3_600, end=minute + 120)
+        answer = server.get_complete("/api/metrics/query_range", q=query, step=60, start=minute - 6 * 3_600,
+                                     end=minute + 120)
         return sum(float(sample.get("value", 0)) for series in answer["series"] for sample in series["samples"])
 
     calls = 'sum(increase(traces_spanmetrics_calls_total{service="shop"}[6h]))'
-    [series] = get("/prometheus/api/v1/query", query=calls, time=minute + 120)["data"]["result"]
+    [series] = server.get_complete("/prometheus/api/v1/query", query=calls, time=minute + 120)["data"]["result"]
     return {
         "whole traces": len(server.found_ids('{ name = "root" } > { name = "child" }', limit=1_000)),
         "spans": [count_over_time(""), count_over_time(" with(exemplars=false)"), float(series["value"][1])],
-        "requests": [slo["total"] for slo in get("/api/slos")["slos"]],
+        "requests": [slo["total"] for slo in server.get_complete("/api/slos")["slos"]],
     }
 
 

@@ -2,7 +2,7 @@
 
 from cluster import Cluster, wait_until, when_complete
 from compaction import FAST, wait_for_deletions
-from harness import http, run_clew
+from harness import http, run_checked, run_clew
 from ledger import Ledger, request, span
 
 
@@ -17,8 +17,7 @@ def cut_power(node):
 
 
 def run_log(node, *arguments, code=0):
-    done = run_clew("log", *arguments, "--data-dir", str(node.data))
-    assert done.returncode == code, done
+    done = run_checked("log", *arguments, "--data-dir", str(node.data), code=code)
     return done.stdout + done.stderr
 
 

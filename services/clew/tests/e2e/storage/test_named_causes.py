@@ -1,6 +1,5 @@
 """When the bucket fails or spans are lost, every client learns the cause."""
 
-import contextlib
 import json
 import shutil
 import threading
@@ -11,26 +10,13 @@ import pytest
 
 import streaming
 from cluster import wait_until
-from faulty_store import FaultyStore
+from faulty_store import OVER_QUOTA
 from grafana import GRAFANA
 from harness import free_ports, http, run_clew
 from ledger import Ledger, request, span
-from stores import moto, s3_settings
+from stores import s3_settings
 
-OVER_QUOTA = b"<Error><Code>XMinioAdminBucketQuotaExceeded</Code></Error>"
 DENIED = "403 AccessDenied: the object store denies access"
-
-
-@pytest.fixture(scope="module")
-def store():
-    with contextlib.closing(moto()) as started:
-        yield started
-
-
-@pytest.fixture
-def proxy(store):
-    with contextlib.closing(FaultyStore(store.port)) as started:
-        yield started
 
 
 def start(clew, proxy, *settings):

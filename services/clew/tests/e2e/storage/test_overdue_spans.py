@@ -2,18 +2,15 @@
 
 import contextlib
 import time
-from collections.abc import Callable
 
 from cluster import wait_until
 from compaction import FAST, blocks, command, fill
-from faulty_store import FaultyStore
-from harness import Clew
+from faulty_store import OVER_QUOTA, FaultyStore
+from harness import Clew, Start
 from ledger import Ledger
 from stores import moto, s3_settings
 
-Start = Callable[..., Clew]
 SETTINGS = (*FAST, "compactor.retention.age=12h")
-OVER_QUOTA = b"<Error><Code>XMinioAdminBucketQuotaExceeded</Code></Error>"
 
 
 def restart_days_later(server: Clew) -> None:

@@ -13,7 +13,7 @@ import yaml
 from answers import differences
 from cluster import wait_until
 from counts import count_differences
-from harness import THOROUGH, http, run_clew
+from harness import THOROUGH, http, run_checked, run_clew
 from ledger import Ledger
 from npm import alone_in
 from records import record_differences
@@ -102,8 +102,7 @@ def test_the_settings_of_the_last_release_are_taken(tmp_path):
     # A step of the upgrade notes.
     del released["ingester"]["trace_horizon"], released["querier"]["trace_horizon"]
     path.write_text(yaml.safe_dump(released))
-    done = run_clew("config", "--config", str(path))
-    assert done.returncode == 0, done.stderr
+    done = run_checked("config", "--config", str(path))
 
     def leaves(tree, prefix=""):
         for key, value in tree.items():

@@ -12,8 +12,8 @@ from compaction import blocks, wait_for_deletions
 from faulty_store import FaultyStore
 from harness import run_clew
 from ledger import Ledger, request, span
-from logged_traces import pairs
 from logged_traces import send as send_json
+from otlp_json import key_values
 from stores import moto, s3_settings
 
 SECOND, DAY = 10**9, 86_400
@@ -43,7 +43,7 @@ def send_day(server, day):
         root.events.add(name="coupon").attributes.extend(span(b"", b"", code=f"save-{order}").attributes)
         spans.append(root)
         records.append({"traceId": trace_id(order).hex(), "spanId": b"root-001".hex(), "severityNumber": 9,
-                        "timeUnixNano": start + order * SECOND, "attributes": pairs({"parcel": f"p{order}"}),
+                        "timeUnixNano": start + order * SECOND, "attributes": key_values({"parcel": f"p{order}"}),
                         "body": {"stringValue": f"sent invoice {7_000_000_000 + order}"}})
     assert Ledger(server).send(request(spans, k8s__pod__name=f"pod-{day}"))
     send_json(server, *records)

@@ -7,10 +7,9 @@ import pytest
 
 from cluster import when_complete
 from harness import http
-from ledger import Ledger, request, span
+from ledger import SECOND, Ledger, request, span
 from matrix import with_sample
 
-SECOND = 1_000_000_000
 MARKUP = '<img src=x onerror="harmed=1"><script>harmed=1</script>'
 
 # Compressed; the build has limits, too, but does not see what a server adds.

@@ -4,7 +4,8 @@ import secrets
 from collections.abc import Callable
 from pathlib import Path
 
-from pins import QUOTA, Start, send_span
+from harness import Start
+from pins import QUOTA, send_span
 from stored_logs import trace_id
 
 

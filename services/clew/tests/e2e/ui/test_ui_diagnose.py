@@ -5,10 +5,8 @@ import time
 import pytest
 
 from demo_data import load_demo
-from ledger import Ledger, attribute, request, span
+from ledger import SECOND, Ledger, attribute, request, span
 from watched_service import wait_judged
-
-SECOND = 1_000_000_000
 
 
 @pytest.fixture(scope="module")

@@ -5,7 +5,7 @@ import urllib.parse
 import pytest
 
 from demo_data import load_demo
-from figures import figures_in, get, parameters_of, query_of, seconds
+from figures import figures_in, parameters_of, query_of, seconds
 from watched_service import list_incidents, wait_judged
 
 
@@ -27,12 +27,12 @@ def test_every_link_to_spans_is_a_figure_of_the_response(demo, use):
     server, minutes = demo
     # Figures are counted in whole minutes, whatever the viewer asks for.
     window = f"from={minutes['start'] + 20}&to={minutes['end'] - 20}"
-    errors, incident = get(server, "/api/errors", **minutes), list_incidents(server, state="open")[0]
-    edges = get(server, "/api/service-graph", **minutes)["edges"]
+    errors, incident = server.get_json("/api/errors", **minutes), list_incidents(server, state="open")[0]
+    edges = server.get_json("/api/service-graph", **minutes)["edges"]
     expected = {
-        f"#/diagnose?{window}": get(server, "/api/diagnose", **minutes),
+        f"#/diagnose?{window}": server.get_json("/api/diagnose", **minutes),
         f"#/errors?group={errors['groups'][0]['id']}&{window}": errors,
-        f"#/incidents/{incident['id']}": get(server, f"/api/incidents/{incident['id']}"),
+        f"#/incidents/{incident['id']}": server.get_json(f"/api/incidents/{incident['id']}"),
         f"#/map?{window}": [{"q": query_of(edge), **minutes} for edge in edges],
     }
     for page, links in use("links", server, pages=list(expected)).items():
@@ -44,5 +44,5 @@ def test_every_link_to_spans_is_a_figure_of_the_response(demo, use):
 
 def test_a_link_to_an_error_group_scrolls_to_it(demo, use):
     server, minutes = demo
-    last = get(server, "/api/errors", **minutes)["groups"][-1]
+    last = server.get_json("/api/errors", **minutes)["groups"][-1]
     use("last_group", server, hash=f"#/errors?group={last['id']}&from={minutes['start']}&to={minutes['end']}")

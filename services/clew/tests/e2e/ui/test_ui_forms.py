@@ -7,10 +7,9 @@ import pytest
 
 import trace_files
 from harness import Clew
-from ledger import Ledger, request, span
+from ledger import SECOND, Ledger, request, span
 from scoped_services import send_services
 
-SECOND = 10**9
 CONFIGURED = "keep 50% after 9h"
 COMPARED, USUAL = b"\x11" * 16, b"\x22" * 16
 

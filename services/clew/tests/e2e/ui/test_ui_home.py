@@ -6,10 +6,8 @@ import time
 import pytest
 
 from harness import run_clew
-from ledger import Ledger, request, span
+from ledger import MILLISECOND, MINUTE, Ledger, request, span
 
-MILLISECOND = 1_000_000
-MINUTE = 60_000 * MILLISECOND
 LONG_NAME = "a-service-whose-name-has-no-end-" + "x" * 150
 MARKUP = '<img src=x onerror="harmed=1"> "quoted" \\ & more'
 

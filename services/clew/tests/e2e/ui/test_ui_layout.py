@@ -10,8 +10,8 @@ import pytest
 
 from compaction import wait_for
 from harness import Clew, http
-from map_traces import CLIENT, CONSUMER, LONG_NAME, PRODUCER, Traces
-from real_shop import get
+from ledger import CLIENT, CONSUMER, PRODUCER
+from map_traces import LONG_NAME, Traces
 from shop_pages import send_recording, send_scenario
 
 pytestmark = pytest.mark.long
@@ -55,12 +55,12 @@ def test_every_page_fits(clew: Callable[..., Clew], use: Callable[..., Any], sys
     loop, late = (server.found_ids(query, limit=1)[0] for query in
                   ('{ name = "SELECT" } | count() > 5', "{ kind = consumer && trace:duration > 2s }"))
     assert http("PUT", f"{server.url}/api/pins/traces/{loop}").status < 300
-    wait_for(lambda: get(server, "/api/incidents")["incidents"], "an incident")
-    group = get(server, "/api/errors")["groups"][0]
+    wait_for(lambda: server.get_json("/api/incidents")["incidents"], "an incident")
+    group = server.get_json("/api/errors")["groups"][0]
     pages = {
         "home": "",
         "incidents": "incidents",
-        "incident": f"incidents/{get(server, '/api/incidents')['incidents'][0]['id']}",
+        "incident": f"incidents/{server.get_json('/api/incidents')['incidents'][0]['id']}",
         "diagnose": "diagnose",
         "errors": f"errors?group={group['id']}",
         "map": "map",

@@ -4,7 +4,8 @@ import math
 
 import pytest
 
-from map_traces import CLIENT, CONSUMER, LONG_NAME, PRODUCER, Traces
+from ledger import CLIENT, CONSUMER, PRODUCER
+from map_traces import LONG_NAME, Traces
 
 MARKUP = '<img src=x onerror="harmed=1"> "quoted" \\ a/b?c'
 

@@ -1,15 +1,15 @@
 """The first view of a page does not read in proportion to the spans of its range."""
 
-import os
 from collections.abc import Callable
 from typing import Any
 
 import pytest
 
 from harness import Clew
+from loadtest_command import needs_loadtest
 from page_visits import PAGES, send_hours, visit, wait_for_sums
 
-pytestmark = pytest.mark.skipif("CLEW_LOADTEST" not in os.environ, reason="CLEW_LOADTEST names the load test")
+pytestmark = needs_loadtest
 
 # Scaled down, so that the smaller data set already has about as many blocks and traces as samples take.
 SETTINGS = ["ingester.flush.spans_max=2000", "ingester.flush.drain_max=1s", "compactor.poll_interval=1h",

@@ -2,7 +2,8 @@
 
 from collections.abc import Callable
 
-from pins import QUOTA, Start, send_span
+from harness import Start
+from pins import QUOTA, send_span
 from stored_logs import trace_id
 
 

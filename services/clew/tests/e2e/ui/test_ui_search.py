@@ -5,9 +5,8 @@ import time
 import pytest
 
 from cluster import when_complete
-from ledger import Ledger, request, span
+from ledger import MILLISECOND, SECOND, Ledger, request, span
 
-MILLISECOND, SECOND = 1_000_000, 1_000_000_000
 MESSAGE = '🚀 rpc error: code = Unavailable desc = "db-7" <b>refused</b> (after 3 tries)'
 REQUEST_ID = "5f0c2a9e-7b1d-4c55-9a3e-0d6f8b2c4e71"
 LONG = "very-long-name-" * 12

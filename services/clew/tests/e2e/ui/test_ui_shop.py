@@ -6,11 +6,10 @@ from typing import Any
 import pytest
 
 from compaction import FAST, blocks, command, wait_for
-from harness import Clew, run_clew
-from real_shop import NODES, get
+from harness import Clew, Start, run_clew
+from real_shop import NODES
 from shop_pages import LEDGERS, minute, send_recording, send_scenario
 
-Start = Callable[..., Clew]
 Use = Callable[..., Any]
 DAY = 86_400
 
@@ -52,7 +51,7 @@ def test_expired_spans_are_still_counted(clew: Start, use: Use) -> None:
     wait_for(lambda: {block["spans"] for block in blocks(server)} == {0}, "only rollups are left")
     assert_ledger(use("expired", server, window=window), "bad-input")
     for route in ("service-health", "service-graph", "errors", "changes", "diagnose", "service-history"):
-        found = get(server, f"/api/{route}", start=hour + 35 * 60, end=hour + 45 * 60)
+        found = server.get_json(f"/api/{route}", start=hour + 35 * 60, end=hour + 45 * 60)
         assert "expired" in found["message"] and not found.keys() & {"suggestion", "silent_since"}, found
     assert found["times"] == [hour, hour + 3600]
 

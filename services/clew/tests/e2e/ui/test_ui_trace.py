@@ -6,11 +6,10 @@ import urllib.parse
 
 import pytest
 
-from ledger import Ledger, attribute, request, span
+from ledger import CLIENT, CONSUMER, PRODUCER, SERVER, Ledger, attribute, request, span
 from matrix import with_sample
 
 MS = 1_000_000
-SERVER, CLIENT, PRODUCER, CONSUMER = range(2, 6)
 ORDER, RECEIPT, CHAT = (bytes([number]) * 16 for number in (0x1A, 0x2B, 0x3C))
 
 FRAME = "\tat com.example.shop.payments.infrastructure.gateway." + "Abstract" * 6 + "Gateway.charge(Gateway.java:{})"

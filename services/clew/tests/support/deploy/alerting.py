@@ -1,6 +1,5 @@
 """Fixtures: a real Alertmanager, and the pager behind it."""
 
-import contextlib
 import http.server
 import json
 import os
@@ -58,13 +57,8 @@ def alertmanager(pager: tuple[list[dict], int], tmp_path: Path) -> Iterator[str]
             # The copy that .ci/prometheus makes looks for its templates from there.
             cwd=os.path.dirname(ALERTMANAGER))
     url = f"http://127.0.0.1:{port}"
-
-    def is_ready() -> bool | None:
-        with contextlib.suppress(OSError):
-            return call("GET", f"{url}/-/ready").status == 200
-
     try:
-        wait_until(is_ready, "Alertmanager")
+        wait_until(lambda: call("GET", f"{url}/-/ready").status == 200, "Alertmanager")
         yield url
     finally:
         process.kill()

@@ -1,6 +1,7 @@
 """A reverse proxy in front of a receiver, which records requests and can answer them itself."""
 
 import http.server
+import json
 import threading
 import time
 
@@ -52,3 +53,6 @@ class Proxy:
     def __exit__(self, *_):
         self.server.shutdown()
         self.server.server_close()
+
+    def bodies(self):
+        return [json.loads(body) for _, _, body in self.requests]

@@ -1,14 +1,10 @@
 """A real Prometheus that receives remote writes."""
 
-import contextlib
-import shutil
-import subprocess
 import urllib.parse
 
-from cluster import wait_until
-from harness import clean_env, free_ports, http
+from harness import free_ports, http
+from prometheus_server import start_prometheus, wait_ready
 
-PROMETHEUS = shutil.which("prometheus")
 # A minute is sent half a minute after its end, and an outage lasts longer than one.
 PATIENCE = 300
 
@@ -18,22 +14,14 @@ class Receiver:
 
     def __init__(self, folder):
         self.folder = folder
-        (folder / "config.yaml").write_text("{}")
         (self.port,) = free_ports(1)
         self.url = f"http://127.0.0.1:{self.port}"
         self.process = None
 
     def start(self):
-        with open(self.folder / "log", "ab") as log:
-            self.process = subprocess.Popen(
-                [PROMETHEUS, f"--config.file={self.folder}/config.yaml", f"--storage.tsdb.path={self.folder}/data",
-                 f"--web.listen-address=127.0.0.1:{self.port}", "--web.enable-remote-write-receiver",
-                 "--enable-feature=exemplar-storage"], stdout=log, stderr=log, env=clean_env())
-
-        def is_ready():
-            with contextlib.suppress(OSError):
-                return http("GET", f"{self.url}/-/ready").status == 200
-        wait_until(is_ready, "Prometheus")
+        self.process = start_prometheus(self.folder, self.port, "--web.enable-remote-write-receiver",
+                                        "--enable-feature=exemplar-storage")
+        wait_ready(self.url)
 
     def stop(self):
         self.process.terminate()

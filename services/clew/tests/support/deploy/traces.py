@@ -4,6 +4,7 @@ import json
 import time
 
 from harness import http
+from otlp_json import export_request
 
 
 def send(url, trace_id, service="packaged"):
@@ -11,8 +12,7 @@ def send(url, trace_id, service="packaged"):
     now = time.time_ns()
     span = {"traceId": trace_id, "spanId": "b000000000000001", "name": "POST /cart", "kind": 2,
             "startTimeUnixNano": str(now), "endTimeUnixNano": str(now + 1_000_000)}
-    name = {"key": "service.name", "value": {"stringValue": service}}
-    body = {"resourceSpans": [{"resource": {"attributes": [name]}, "scopeSpans": [{"spans": [span]}]}]}
+    body = export_request([span], service)
     answer = http("POST", url, json.dumps(body).encode(), {"Content-Type": "application/json"})
     assert answer.status == 200, answer
 
