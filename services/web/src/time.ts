@@ -93,6 +93,12 @@ function three(value: number): string {
   return value.toFixed(size < 9.995 ? 2 : size < 99.95 ? 1 : 0);
 }
 
+/** A count with all of its digits. */
+export const exactCount = (count: number) => Math.round(count).toLocaleString('en-US');
+
+export const countOf = (count: number, noun: string) =>
+  `${exactCount(count)} ${noun}${count === 1 ? '' : 's'}`;
+
 /** A count or rate, short: `1.2k`. */
 export function short(value: number): string {
   const size = Math.abs(value);

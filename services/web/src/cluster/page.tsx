@@ -13,10 +13,9 @@ import type {
   TenantStatus,
 } from '../generated/api.ts';
 import { useLoad, useRefresh } from '../load.ts';
-import { countOf } from '../search/metrics.ts';
 import { Card, PageHeader, Skeleton } from '../shell/components.tsx';
 import { Advice, Failure } from '../shell/notices.tsx';
-import { bytes, duration, percent, short } from '../time.ts';
+import { bytes, countOf, duration, percent, short } from '../time.ts';
 import { When } from '../when.tsx';
 
 const REFRESH_EVERY = 5_000;

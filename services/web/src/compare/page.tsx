@@ -6,12 +6,12 @@ import { useLoad } from '../load.ts';
 import { go, href, place, tenant } from '../route.ts';
 import { Badge, Card, PageHeader, ServiceName, Skeleton } from '../shell/components.tsx';
 import { Empty, Failure, Lacking } from '../shell/notices.tsx';
-import { duration } from '../time.ts';
+import { countOf, duration } from '../time.ts';
 import { loadTrace, type Trace } from '../trace/outline.ts';
 import { CompactWaterfall, type TimeScale, useTimeScale } from '../trace/preview.tsx';
 import { type ServiceScopes, useServiceScopes } from '../trace/service-link.tsx';
 import { asViewed, SkewNotice } from '../trace/skew-notice.tsx';
-import { counted, TraceSummary } from '../trace/summary.tsx';
+import { TraceSummary } from '../trace/summary.tsx';
 import { type Change, changesOf, findSpanOf, verdict } from './changes.ts';
 
 const SHOWN_MAX = 30;
@@ -108,7 +108,7 @@ function Changes({
   const most = Math.max(1, Math.abs(changes[0]?.longer ?? 0));
   const showAll = !all.value && changes.length > shown.length && (
     <button type="button" class="small" onClick={() => (all.value = true)}>
-      Show all {counted(changes.length, 'operation')}
+      Show all {countOf(changes.length, 'operation')}
     </button>
   );
   return (

@@ -3,9 +3,8 @@ import type { ComponentChildren } from 'preact';
 import type { CauseReport, DistinctiveValue, LinkedCount } from '../generated/api.ts';
 import { figureHref, serviceHref } from '../route.ts';
 import { environmentOf } from '../scope.ts';
-import { countOf } from '../search/metrics.ts';
 import { Fact, ServiceName } from '../shell/components.tsx';
-import { duration, percent, short } from '../time.ts';
+import { countOf, duration, percent, short } from '../time.ts';
 import { Since } from '../when.tsx';
 import { formatOwnChange, formatShare } from './diagnosis.ts';
 

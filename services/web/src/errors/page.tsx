@@ -10,15 +10,13 @@ import { environmentOf, scopeOf } from '../scope.ts';
 import { Badge, Card, Fact, PageHeader, ServiceName, Skeleton, Stat } from '../shell/components.tsx';
 import { Icon } from '../shell/icon.tsx';
 import { Empty, EstimateNotice, Failure, Lacking } from '../shell/notices.tsx';
-import { completeValues, short } from '../time.ts';
+import { completeValues, exactCount, short } from '../time.ts';
 import { LogsButton } from '../trace/logs-button.tsx';
 import { ExampleLinks } from '../trace/span/outbound-links.tsx';
 import { Since } from '../when.tsx';
 import { Affected } from './affected.tsx';
 import { FailureChart } from './chart.tsx';
 import { filterInAddress, isGrowing, loadErrorGroups, TREND_TONES, titleOf } from './groups.ts';
-
-const count = (value: number) => value.toLocaleString('en');
 
 export function ErrorsPage() {
   const range = useRange();
@@ -94,8 +92,8 @@ function Groups({ found }: { found: ErrorsResponse }) {
     <>
       <Card class="error-overview">
         <div class="stats">
-          <Stat label="Failures" value={count(total)} />
-          <Stat label="Groups" value={count(groupsTotal)} />
+          <Stat label="Failures" value={exactCount(total)} />
+          <Stat label="Groups" value={exactCount(groupsTotal)} />
           <Stat label="New" value={withTrend('new')} tone={withTrend('new') ? 'bad' : 'neutral'} />
           <Stat label="Rising" value={withTrend('rising')} tone={withTrend('rising') ? 'warn' : 'neutral'} />
           {muted > 0 && <Stat label="Muted" value={muted} />}
@@ -104,7 +102,7 @@ function Groups({ found }: { found: ErrorsResponse }) {
       </Card>
       <Card
         title="Error groups"
-        hint={groupsTotal > groups.length && `the first ${groups.length} of ${count(groupsTotal)}`}
+        hint={groupsTotal > groups.length && `the first ${groups.length} of ${exactCount(groupsTotal)}`}
         actions={search}
         flush
       >
@@ -165,7 +163,7 @@ export function GroupSummary(props: { group: ErrorGroupSummary; found: ErrorsRes
       <span class={isGrowing(group) ? 'item-spark wide bad' : 'item-spark wide'}>
         <Spark values={completeValues(series, found.start, found.step_seconds)} title="Failures over time" />
       </span>
-      <b class="item-figure" title={`${count(group.count)} failures`}>
+      <b class="item-figure" title={`${exactCount(group.count)} failures`}>
         {short(group.count)}
       </b>
     </button>
@@ -220,7 +218,7 @@ export function GroupDetails({ group, found }: { group: ErrorGroupSummary; found
           </Fact>
         )}
         <Fact label="Failures">
-          {count(group.count)}, and {count(group.baseline_count)} in the time before
+          {exactCount(group.count)}, and {exactCount(group.baseline_count)} in the time before
         </Fact>
         <Fact label="First seen">
           <Since time={group.first_seen} />
@@ -232,7 +230,7 @@ export function GroupDetails({ group, found }: { group: ErrorGroupSummary; found
           <Fact label="Versions">
             {versions.map(each => (
               <div key={each.version}>
-                {each.version} <small>× {count(each.count)}</small>
+                {each.version} <small>× {exactCount(each.count)}</small>
               </div>
             ))}
           </Fact>
@@ -242,7 +240,7 @@ export function GroupDetails({ group, found }: { group: ErrorGroupSummary; found
             {entryPoints.map(each => (
               <div key={`${each.namespace}|${each.service}|${each.operation}`}>
                 <ServiceName name={each.service} scope={each} /> {each.operation}{' '}
-                <small>× {count(each.count)}</small>
+                <small>× {exactCount(each.count)}</small>
               </div>
             ))}
           </Fact>

@@ -7,11 +7,10 @@ import { type Loaded, useLoad } from '../load.ts';
 import { formatMillis } from '../map/format.ts';
 import { serviceIdOf } from '../map/graph.ts';
 import { change, place } from '../route.ts';
-import { exactCount } from '../search/metrics.ts';
 import type { History } from '../service/history.ts';
 import { Badge, Card, ServiceName, Skeleton } from '../shell/components.tsx';
 import { Empty, EstimateNotice, Failure, Lacking, Warning } from '../shell/notices.tsx';
-import { formatRate, percent, type Span } from '../time.ts';
+import { exactCount, formatRate, percent, type Span } from '../time.ts';
 import { OwnerFilter } from './owner-filter.tsx';
 import { loadSparklines } from './services.ts';
 

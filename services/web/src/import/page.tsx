@@ -5,7 +5,7 @@ import type { ImportProblem, ImportResponse } from '../generated/api.ts';
 import { href, type Query } from '../route.ts';
 import { Card, PageHeader, Skeleton } from '../shell/components.tsx';
 import { TenantForm } from '../shell/tenant.tsx';
-import { bytes } from '../time.ts';
+import { bytes, countOf } from '../time.ts';
 import { When } from '../when.tsx';
 import { type FileImport, type ImportedTimes, importFiles, imports, retry, shiftToNow } from './imports.ts';
 
@@ -84,11 +84,8 @@ function ImportFailure({ entry, error }: { entry: FileImport; error: Error }) {
   );
 }
 
-const count = (number: number, noun: string) =>
-  `${number.toLocaleString('en')} ${noun}${number === 1 ? '' : 's'}`;
-
 function describe({ count: times, spans, message }: ImportProblem): string {
-  if (spans > 0) return `${count(spans, 'span')}${times > 1 ? ', the first' : ''}: ${message}`;
+  if (spans > 0) return `${countOf(spans, 'span')}${times > 1 ? ', the first' : ''}: ${message}`;
   return times > 1 ? `${message} (and ${times - 1} more like it)` : message;
 }
 
@@ -99,11 +96,11 @@ function rangeOf({ start, end }: ImportedTimes): Query {
 }
 
 function ImportResult({ report, tenant }: { report: ImportResponse; tenant: string }) {
-  const traces = `${report.traces_exact ? '' : 'more than '}${count(report.traces, 'trace')}`;
+  const traces = `${report.traces_exact ? '' : 'more than '}${countOf(report.traces, 'trace')}`;
   const shifted = report.shift_ms === 0 ? '' : ', shifted to now';
   const imported = [
-    report.spans > 0 && `${count(report.spans, 'span')} of ${traces}`,
-    report.log_records > 0 && count(report.log_records, 'log record'),
+    report.spans > 0 && `${countOf(report.spans, 'span')} of ${traces}`,
+    report.log_records > 0 && countOf(report.log_records, 'log record'),
   ].filter(Boolean);
   return (
     <>

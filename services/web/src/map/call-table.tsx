@@ -3,10 +3,9 @@
 import type { ServiceEdge } from '../generated/api.ts';
 import { useRange } from '../load.ts';
 import { environment, figureHref } from '../route.ts';
-import { exactCount } from '../search/metrics.ts';
 import { ErrorRate, useRowLimit } from '../service/table.tsx';
 import { Badge } from '../shell/components.tsx';
-import { formatRate } from '../time.ts';
+import { exactCount, formatRate } from '../time.ts';
 import { innermostCalls } from '../traceql/syntax.ts';
 import { formatMillis } from './format.ts';
 import { compareEdges, edgeIdOf, isFailing } from './graph.ts';

@@ -1,8 +1,7 @@
 // What rules keep of a sample: in the end, at each age, and of the services that lose most.
 import type { SamplingForecast, TraceCounts } from '../generated/api.ts';
 import { Card, Stat } from '../shell/components.tsx';
-import { bytes, percent, period } from '../time.ts';
-import { count } from '../usage/volume.ts';
+import { bytes, exactCount, percent, period } from '../time.ts';
 
 const share = (part: number, all: number) => (all > 0 ? percent(part / all) : '–');
 
@@ -16,7 +15,7 @@ export function ForecastResult({ title, found }: { title: string; found: Samplin
       <Stat
         label={label}
         value={share(kept[field], sample[field])}
-        hint={`${count(kept[field])} of ${count(sample[field])}`}
+        hint={`${exactCount(kept[field])} of ${exactCount(sample[field])}`}
         tone={!mayGo && kept[field] < sample[field] ? 'warn' : 'neutral'}
       />
     );
@@ -24,7 +23,7 @@ export function ForecastResult({ title, found }: { title: string; found: Samplin
     <>
       <Card
         title={title}
-        hint={`of ${isWhole ? 'the' : 'a sample of'} ${count(sample.traces)} traces in this time range`}
+        hint={`of ${isWhole ? 'the' : 'a sample of'} ${exactCount(sample.traces)} traces in this time range`}
         class="sampling-result"
       >
         {found.warnings.map(warning => (
@@ -78,8 +77,8 @@ export function ForecastResult({ title, found }: { title: string; found: Samplin
                   <td class="cut" title={service}>
                     {service || 'unknown'}
                   </td>
-                  <td class="number">{count(spans)}</td>
-                  <td class="number">{count(spans - kept_spans)}</td>
+                  <td class="number">{exactCount(spans)}</td>
+                  <td class="number">{exactCount(spans - kept_spans)}</td>
                   <td class="number">{share(kept_spans, spans)}</td>
                 </tr>
               ))}

@@ -7,7 +7,7 @@ import { dark } from '../settings.ts';
 import { Card, Skeleton } from '../shell/components.tsx';
 import { Icon } from '../shell/icon.tsx';
 import { Empty, Failure, Lacking } from '../shell/notices.tsx';
-import { countComplete } from '../time.ts';
+import { countComplete, exactCount } from '../time.ts';
 import { onAnySpan } from '../traceql/keys.ts';
 import type { Cached } from './cache.ts';
 import { type Drawing, drawingOf } from './drawing.ts';
@@ -15,7 +15,6 @@ import { FieldPicker, useFields } from './field-picker.tsx';
 import { commonFields, titleOf } from './fields.ts';
 import { timeRangeOf } from './heat.ts';
 import { Heatmap } from './heatmap.tsx';
-import { exactCount } from './metrics.ts';
 import { loadSteps, type MetricsResult, TOP_SERIES, VALUE } from './series.ts';
 import { SeriesTable, type TracesLink } from './series-table.tsx';
 

@@ -2,11 +2,10 @@
 import type { ComponentChildren } from 'preact';
 import { Badge, Card, ServiceName, Skeleton } from '../shell/components.tsx';
 import { Failure, Lacking } from '../shell/notices.tsx';
-import { duration, percent, type Span } from '../time.ts';
+import { countOf, duration, exactCount, percent, type Span } from '../time.ts';
 import type { Condition } from '../traceql/conditions.ts';
 import { useCached } from './cache.ts';
 import type { Difference } from './difference.ts';
-import { countOf, exactCount } from './metrics.ts';
 import { type Comparison, compareOperations, type Selection } from './operations.ts';
 
 const FIELDS_SHOWN = 4;

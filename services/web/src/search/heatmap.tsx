@@ -5,9 +5,9 @@ import { axisLabel } from '../chart/axis.ts';
 import { type Exemplar, Overlay } from '../chart/overlay.tsx';
 import { useWidth } from '../chart/width.ts';
 import { dark, zone } from '../settings.ts';
-import { partsOf } from '../time.ts';
+import { countOf, partsOf } from '../time.ts';
 import { type Box, boxBetween, cornersOf, type Frame, type Heat, stepOf, ticksOf } from './heat.ts';
-import { countOf, FORMATS } from './metrics.ts';
+import { FORMATS } from './metrics.ts';
 
 export const HEATMAP_HEIGHT = 150;
 const LEFT = 56;

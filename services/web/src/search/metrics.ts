@@ -5,7 +5,7 @@ import { maxAge } from '../freshness.ts';
 import type { MetricsInstantResponse, MetricsRangeResponse } from '../generated/api.ts';
 import { place } from '../route.ts';
 import { scopeQuery } from '../scope.ts';
-import { bytes, duration, percent, type Span, short } from '../time.ts';
+import { bytes, duration, exactCount, percent, type Span, short } from '../time.ts';
 import { type Condition, labelCondition } from '../traceql/conditions.ts';
 import type { Unit } from '../traceql/metrics.ts';
 import { pipe, splitHints } from '../traceql/syntax.ts';
@@ -71,15 +71,9 @@ export function valueCounts(response: MetricsInstantResponse, field: string): Va
     .sort((a, b) => b.count - a.count || a.text.localeCompare(b.text));
 }
 
-/** A count with all of its digits. */
-export const exactCount = (count: number) => Math.round(count).toLocaleString('en-US');
-
-/** The same, unless it is an estimate. */
+/** A count with all of its digits, unless it is an estimate. */
 export const shownCount = (count: number, isEstimate: boolean | undefined) =>
   isEstimate ? `~${short(count)}` : exactCount(count);
-
-export const countOf = (count: number, noun: string) =>
-  `${exactCount(count)} ${noun}${count === 1 ? '' : 's'}`;
 
 const significant = (value: number) => value.toLocaleString('en-US', { maximumSignificantDigits: 3 });
 const compact = (value: number) => (Math.abs(value) < 1 ? significant(value) : short(value));

@@ -6,11 +6,11 @@ import { SERVICE_NAME } from '../generated/attributes.ts';
 import { change, href } from '../route.ts';
 import { dark } from '../settings.ts';
 import { Badge, ServiceName } from '../shell/components.tsx';
-import { duration } from '../time.ts';
+import { countOf, duration, exactCount } from '../time.ts';
 import { When } from '../when.tsx';
 import { type SearchRequest, type Sort, totalOf } from './found.ts';
 import { excerptsOf, phrasesOf } from './highlight.ts';
-import { countOf, exactCount, labelOf } from './metrics.ts';
+import { labelOf } from './metrics.ts';
 
 const SERVICES_SHOWN = 8;
 /** Attributes that a row shows in another form. */

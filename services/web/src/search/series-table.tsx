@@ -3,9 +3,10 @@ import { useSignal } from '@preact/signals';
 import { type KeyValue, textOf } from '../api.ts';
 import { change } from '../route.ts';
 import { Card } from '../shell/components.tsx';
+import { exactCount } from '../time.ts';
 import { fieldUnit, metricsCalls, type Unit } from '../traceql/metrics.ts';
 import { titleOf } from './fields.ts';
-import { exactCount, FORMATS, labelOf } from './metrics.ts';
+import { FORMATS, labelOf } from './metrics.ts';
 import { type Group, type MetricsResult, VALUE } from './series.ts';
 
 const PAGE_SIZE = 50;

@@ -3,14 +3,13 @@ import { change, href, place } from '../route.ts';
 import { Card, ServiceName, Skeleton } from '../shell/components.tsx';
 import { Icon } from '../shell/icon.tsx';
 import { Empty, Failure, Lacking } from '../shell/notices.tsx';
-import { duration, type Span } from '../time.ts';
+import { countOf, duration, type Span } from '../time.ts';
 import { pipe, SERVICE_FIELD } from '../traceql/syntax.ts';
 import { When } from '../when.tsx';
 import { useCached } from './cache.ts';
 import { Export } from './export.tsx';
 import { FieldPicker } from './field-picker.tsx';
 import { fieldsParameter, titleOf } from './fields.ts';
-import { countOf } from './metrics.ts';
 import { cellText, loadSpans, type SpanRow } from './spans.ts';
 import { BackToRange, searchesEverything } from './traces.tsx';
 

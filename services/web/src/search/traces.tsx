@@ -6,7 +6,7 @@ import { zone } from '../settings.ts';
 import { Card, Skeleton } from '../shell/components.tsx';
 import { Icon } from '../shell/icon.tsx';
 import { Empty, Failure, Lacking } from '../shell/notices.tsx';
-import { partsOf, type Span } from '../time.ts';
+import { countOf, partsOf, type Span } from '../time.ts';
 import { type Condition, narrow } from '../traceql/conditions.ts';
 import { suggestNames } from '../traceql/keys.ts';
 import { isComplete, pipe, quote, SERVICE_FIELD } from '../traceql/syntax.ts';
@@ -17,7 +17,7 @@ import { type FoundTraces, type SearchRequest, SORTS, search } from './found.ts'
 import { type Box, durationsOf, heatOf, ROOT_SPANS, timeRangeOf, written } from './heat.ts';
 import { HEATMAP_HEIGHT, Heatmap } from './heatmap.tsx';
 import { acrossSpans, type Input } from './input.ts';
-import { countOf, FORMATS, mayEstimate, queryInstant, shownCount, unweighted } from './metrics.ts';
+import { FORMATS, mayEstimate, queryInstant, shownCount, unweighted } from './metrics.ts';
 import type { Selection } from './operations.ts';
 import { Results } from './results.tsx';
 

@@ -4,9 +4,8 @@ import type { OperationNode, OperationTreeResponse, RequestSample } from '../gen
 import { useLoad } from '../load.ts';
 import { change, figureHref, place, serviceHref } from '../route.ts';
 import { environmentOf } from '../scope.ts';
-import { exactCount } from '../search/metrics.ts';
 import { Card, ServiceName } from '../shell/components.tsx';
-import { duration, percent } from '../time.ts';
+import { duration, exactCount, percent } from '../time.ts';
 import { allOf, equals, ofService } from '../traceql/syntax.ts';
 import { exactScope, figureOf, nameParameter, type Subject } from './subject.ts';
 import { LoadState, useRowLimit } from './table.tsx';

@@ -4,10 +4,10 @@ import { Chart, type Marker } from '../chart/chart.tsx';
 import { alignEarlier } from '../chart/options.tsx';
 import { formatLatency, formatMillis } from '../map/format.ts';
 import { errorRateOf, isFailing } from '../map/graph.ts';
-import { exactCount, FORMATS } from '../search/metrics.ts';
+import { FORMATS } from '../search/metrics.ts';
 import { Card, Skeleton, Stat } from '../shell/components.tsx';
 import { Failure, Lacking } from '../shell/notices.tsx';
-import { formatRate, percent } from '../time.ts';
+import { exactCount, formatRate, percent } from '../time.ts';
 import type { ComparedHistories } from './history.ts';
 import { countInUnit, type Subject } from './subject.ts';
 

@@ -4,8 +4,7 @@ import type { LinkedCount, TrafficUnit } from '../generated/api.ts';
 import type { GraphNode } from '../map/graph.ts';
 import { NONE } from '../route.ts';
 import { scopeOf, scopeQuery } from '../scope.ts';
-import { exactCount } from '../search/metrics.ts';
-import type { Span } from '../time.ts';
+import { exactCount, type Span } from '../time.ts';
 import { allOf, innermostCalls } from '../traceql/syntax.ts';
 
 export type Subject = GraphNode & {

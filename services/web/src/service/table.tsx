@@ -4,10 +4,9 @@ import type { ComponentChildren } from 'preact';
 import type { Incomplete } from '../api.ts';
 import type { Loaded } from '../load.ts';
 import { errorRateOf } from '../map/graph.ts';
-import { exactCount } from '../search/metrics.ts';
 import { Skeleton } from '../shell/components.tsx';
 import { Failure, Lacking } from '../shell/notices.tsx';
-import { percent } from '../time.ts';
+import { exactCount, percent } from '../time.ts';
 
 const FIRST_ROWS = 8;
 const MORE_ROWS = 50;

@@ -3,8 +3,8 @@ import type { InstrumentationFault, InstrumentationFinding, UsageResponse } from
 import { change, href, scopeKey } from '../route.ts';
 import { Badge, Card, ServiceName, type Tone } from '../shell/components.tsx';
 import { Empty } from '../shell/notices.tsx';
+import { countOf, exactCount } from '../time.ts';
 import { Rule } from './rule.tsx';
-import { count } from './volume.ts';
 
 const FAULTS: Record<InstrumentationFault, [string, Tone]> = {
   secret: ['Secret', 'bad'],
@@ -26,8 +26,8 @@ export function Findings({ found }: { found: UsageResponse }) {
     const key = scopeKey(finding) + finding.service;
     services.set(key, [...(services.get(key) ?? []), finding]);
   }
-  const shown = total > findings.length ? `${findings.length} of ${count(total)} ` : '';
-  const hint = `${shown}in ${inspected < spans ? 'a sample of' : 'all'} ${count(inspected)} spans`;
+  const shown = total > findings.length ? `${findings.length} of ${exactCount(total)} ` : '';
+  const hint = `${shown}in ${inspected < spans ? 'a sample of' : 'all'} ${exactCount(inspected)} spans`;
   const more = found.quick && (
     <button
       type="button"
@@ -69,7 +69,7 @@ function Finding({ finding }: { finding: InstrumentationFinding }) {
       {rule && <Rule rule={rule} />}
       <p>
         <a href={href(`trace/${example.trace_id}`, { span: example.span_id })}>Example trace</a>
-        <span class="faint">{` · ${sampled ? 'at least ' : ''}${count(spans)} ${spans === 1 ? 'span' : 'spans'}`}</span>
+        <span class="faint">{` · ${sampled ? 'at least ' : ''}${countOf(spans, 'span')}`}</span>
       </p>
     </article>
   );

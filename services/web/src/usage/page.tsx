@@ -10,11 +10,11 @@ import { ALL_SCOPES, scopeOf, serviceLabel } from '../scope.ts';
 import { dark } from '../settings.ts';
 import { Card, PageHeader, ServiceName, Skeleton, Stat } from '../shell/components.tsx';
 import { Empty, Failure, Lacking, Warning } from '../shell/notices.tsx';
-import { bytes, countComplete, short } from '../time.ts';
+import { bytes, countComplete, exactCount, short } from '../time.ts';
 import { Findings } from './findings.tsx';
 import { Stored } from './stored.tsx';
 import { UsageTable } from './table.tsx';
-import { bordersOf, changeOf, count, ratesOf, sizeOf } from './volume.ts';
+import { bordersOf, changeOf, ratesOf, sizeOf } from './volume.ts';
 
 const LINES_MAX = 5;
 
@@ -110,18 +110,18 @@ function Overview({ found }: { found: UsageResponse }) {
     <Card class="usage-overview">
       <div class="stats">
         <Stat label="Received" value={sizeOf(found)} hint={trend && `${trend} vs. previous period`} />
-        <Stat label="Spans" value={count(found.spans)} />
+        <Stat label="Spans" value={exactCount(found.spans)} />
         <Stat
           label="Log records"
-          value={count(found.logs)}
-          hint={found.filtered_logs > 0 && `and ~${count(found.filtered_logs)} filtered out`}
+          value={exactCount(found.logs)}
+          hint={found.filtered_logs > 0 && `and ~${exactCount(found.filtered_logs)} filtered out`}
         />
-        <Stat label="Services" value={count(found.services_total)} />
+        <Stat label="Services" value={exactCount(found.services_total)} />
         <Stat
           label="Broken instrumentation"
           value={
             <span class="row">
-              {count(faults)} {faults > 0 && show}
+              {exactCount(faults)} {faults > 0 && show}
             </span>
           }
           tone={faults ? 'warn' : 'neutral'}
@@ -140,13 +140,17 @@ function Tables({ found }: { found: UsageResponse }) {
         <ServiceName name={item.service} scope={item} plain />
       </a>
     ),
-    counts: [count(item.spans), count(item.logs), item.stored_bytes ? `~${bytes(item.stored_bytes)}` : '–'],
+    counts: [
+      exactCount(item.spans),
+      exactCount(item.logs),
+      item.stored_bytes ? `~${bytes(item.stored_bytes)}` : '–',
+    ],
     item,
   }));
   const operations = found.operations.map(item => ({
     key: JSON.stringify([scopeKey(item), item.service, item.operation]),
     name: <Name name={item.operation} senders={serviceLabel(item.service, item)} />,
-    counts: [count(item.spans), bytes(Math.round(item.bytes / item.spans))],
+    counts: [exactCount(item.spans), bytes(Math.round(item.bytes / item.spans))],
     item,
   }));
   const attributes = found.attributes.map(item => ({

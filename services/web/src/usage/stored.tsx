@@ -2,8 +2,7 @@
 import type { UsageResponse } from '../generated/api.ts';
 import { href } from '../route.ts';
 import { Card, Stat } from '../shell/components.tsx';
-import { bytes, percent, period } from '../time.ts';
-import { count } from './volume.ts';
+import { bytes, exactCount, percent, period } from '../time.ts';
 
 export function Stored({ found: { stored, requests } }: { found: UsageResponse }) {
   if (!stored) return null;
@@ -40,7 +39,7 @@ export function Stored({ found: { stored, requests } }: { found: UsageResponse }
           <Stat
             label="Health checks and polling"
             value={percent(requests.background / requests.total)}
-            hint={`${count(requests.background)} of ${count(requests.total)} requests`}
+            hint={`${exactCount(requests.background)} of ${exactCount(requests.total)} requests`}
           />
         )}
       </div>

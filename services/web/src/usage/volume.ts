@@ -1,10 +1,8 @@
 // Bytes and their trend, as `/api/usage` has them for every item.
 import type { UsageResponse } from '../generated/api.ts';
-import { bytes, percent } from '../time.ts';
+import { bytes, exactCount, percent } from '../time.ts';
 
 export type Volume = Pick<UsageResponse, 'bytes' | 'estimated' | 'series' | 'previous_bytes'>;
-
-export const count = (value: number) => value.toLocaleString('en');
 
 export const sizeOf = (volume: Volume) => `${volume.estimated ? '~' : ''}${bytes(volume.bytes)}`;
 
@@ -12,7 +10,7 @@ export const sizeOf = (volume: Volume) => `${volume.estimated ? '~' : ''}${bytes
 export function changeOf({ bytes: now, previous_bytes: before }: Volume): string | undefined {
   if (before === undefined) return undefined;
   if (before === 0) return 'new';
-  if (now >= 3 * before) return `${count(Math.round(now / before))} ×`;
+  if (now >= 3 * before) return `${exactCount(now / before)} ×`;
   return `${now < before ? '−' : '+'}${percent(Math.abs(now / before - 1))}`;
 }
 

@@ -4,8 +4,8 @@ import { useMemo } from 'preact/hooks';
 import { textOf } from '../../api.ts';
 import { Badge, Stat } from '../../shell/components.tsx';
 import { Copy } from '../../shell/copy.tsx';
+import { countOf } from '../../time.ts';
 import { Limited } from '../limited.tsx';
-import { counted } from '../summary.tsx';
 import type { SentSpan } from '../whole.ts';
 import { Attributes } from './attributes.tsx';
 import { isMessageAttribute } from './genai.ts';
@@ -56,7 +56,7 @@ export function Conversation({ span, at }: { span: SentSpan; at: number }) {
           )}
           {skipped > 0 && (
             <button type="button" class="small" onClick={() => (last.value += STEP)}>
-              Show earlier ({counted(skipped, 'message')})
+              Show earlier ({countOf(skipped, 'message')})
             </button>
           )}
           {messages.slice(1 + skipped).map((message, number) => (

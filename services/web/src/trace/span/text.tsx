@@ -1,7 +1,7 @@
 // Texts of any length: only their beginning is laid out until the viewer asks for more.
 import { useSignal } from '@preact/signals';
 import { useLoad } from '../../load.ts';
-import { counted } from '../summary.tsx';
+import { countOf } from '../../time.ts';
 import { beginningOf } from './values.ts';
 
 const FIRST_CHARS = 900;
@@ -36,7 +36,7 @@ export function LongText({ text, language }: { text: string; language?: Language
       </div>
       {left > 0 && (
         <button type="button" class="plain span-more" onClick={() => steps.value++}>
-          Show more ({counted(left, 'character')} left)
+          Show more ({countOf(left, 'character')} left)
         </button>
       )}
       {steps.value > 0 && (
