@@ -81,12 +81,12 @@ pub(crate) fn compare_counts(
     upper: &TotalsByLabels,
 ) -> Vec<String> {
     // Even exact counts have rounding errors, because they are computed as floats.
-    const ERROR_MAX: f64 = 1e-3;
+    let error_max = |count: f64| count * 1e-9 + 1e-6;
     let mut differences = ResponseDifferences::default();
     for key in upper.keys().chain(found.keys().filter(|key| !upper.contains_key(*key))) {
         let [value, least, most] =
             [found, lower, upper].map(|totals| totals.get(key).copied().unwrap_or(0.0));
-        if !(least - ERROR_MAX..=most + ERROR_MAX).contains(&value) {
+        if !(least - error_max(least)..=most + error_max(most)).contains(&value) {
             differences.add(format!("{key:?} is {value}, expected {least} to {most}"));
         }
     }
