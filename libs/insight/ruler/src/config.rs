@@ -92,7 +92,7 @@ impl Default for IncidentsConfig {
 
 impl IncidentsConfig {
     pub(crate) fn may_page(&self, environment: &str) -> bool {
-        !self.ticket_environments.iter().any(|name| name.eq_ignore_ascii_case(environment))
+        !self.ticket_environments.iter().any(|name| name.trim().eq_ignore_ascii_case(environment))
     }
 }
 
