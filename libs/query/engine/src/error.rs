@@ -5,6 +5,7 @@ use std::sync::Arc;
 use clew_block::BlockError;
 use clew_model::ErrorKind;
 use clew_model::wire::WireError;
+use clew_runtime::ServiceError;
 use clew_runtime::memory_budget::MemoryRefusal;
 use clew_runtime::tasks::TaskError;
 use clew_traceql::{EvalError, ParseError};
@@ -133,6 +134,15 @@ impl QueryError {
 
     pub(crate) fn block(name: &Arc<str>) -> impl Fn(BlockError) -> QueryError + '_ {
         |error| QueryError::Block { source_name: Arc::clone(name), error: Arc::new(error) }
+    }
+}
+
+impl From<QueryError> for ServiceError {
+    fn from(error: QueryError) -> ServiceError {
+        match error {
+            QueryError::Memory(refused) => refused.into(),
+            _ => ServiceError::new(error.kind(), error.reason(), error.to_string()),
+        }
     }
 }
 
