@@ -11,6 +11,9 @@ use opentelemetry::trace::TracerProvider;
 use opentelemetry_otlp::WithExportConfig;
 use opentelemetry_sdk::Resource;
 use opentelemetry_sdk::trace::{Sampler, SdkTracerProvider};
+use procfs_core::FromRead as _;
+use procfs_core::process::Stat;
+use rustix::param::{clock_ticks_per_second, page_size};
 use serde::{Deserialize, Serialize};
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
@@ -217,10 +220,6 @@ fn tracer_provider(
 /// Names follow the Prometheus client conventions (`process_*`).
 #[allow(clippy::cast_precision_loss, reason = "metrics are doubles")]
 pub fn register_process_metrics(metrics: &MetricsRegistry, clock: &Clock) {
-    /// Linux counts CPU time in hundredths of a second for user space (`USER_HZ`).
-    const TICKS_PER_SECOND: f64 = 100.0;
-    const PAGE_BYTES: f64 = 4096.0;
-
     let start = metrics.float_gauge("process_start_time_seconds", "Start time, Unix seconds.");
     start.set(clock.now_unix().as_seconds() as f64);
     let cpu = metrics.float_counter("process_cpu_seconds_total", "User and system CPU time.");
@@ -232,19 +231,12 @@ pub fn register_process_metrics(metrics: &MetricsRegistry, clock: &Clock) {
     let threads = metrics.float_gauge("process_threads", "Threads.");
     let allocated = metrics.float_gauge("clew_allocated_bytes", "Memory allocated by the process.");
     metrics.on_scrape(move || {
-        // Fields are counted after the command's closing bracket (proc(5): state is field 3).
-        if let Ok(stat) = std::fs::read_to_string("/proc/self/stat")
-            && let Some((_, rest)) = stat.rsplit_once(')')
-        {
-            let number = |field: usize| {
-                let text = rest.split_whitespace().nth(field - 3);
-                text.and_then(|text| text.parse::<u64>().ok()).unwrap_or(0) as f64
-            };
-            let seconds = (number(14) + number(15)) / TICKS_PER_SECOND;
+        if let Ok(stat) = Stat::from_file("/proc/self/stat") {
+            let seconds = (stat.utime + stat.stime) as f64 / clock_ticks_per_second() as f64;
             cpu.inc_by((seconds - cpu.get()).max(0.0));
-            threads.set(number(20));
-            virtual_memory.set(number(23));
-            resident.set(number(24) * PAGE_BYTES);
+            threads.set(stat.num_threads as f64);
+            virtual_memory.set(stat.vsize as f64);
+            resident.set(stat.rss as f64 * page_size() as f64);
         }
         if let Ok(fds) = std::fs::read_dir("/proc/self/fd") {
             open_fds.set(fds.count() as f64);
