@@ -12,10 +12,10 @@ use prost::Message;
 use serde_json::json;
 
 use crate::cluster::TestCluster;
-use crate::spans::{SECOND, TestSpan, child, encode, root};
+use crate::spans::{SECOND, SpanDraft, child, encode_apart, root};
 
 /// Three traces, each of a root and a child, a minute apart.
-fn three_traces() -> Vec<Vec<TestSpan>> {
+fn three_traces() -> Vec<Vec<SpanDraft>> {
     (1..=3).map(|n| vec![root(n, n * 60), child(&root(n, n * 60), 2)]).collect()
 }
 
@@ -63,7 +63,8 @@ async fn a_trace_in_all_its_forms() {
         let protobuf = [("accept", "application/protobuf")];
         let v1 = cluster.get_with("/api/traces/2", &protobuf).await;
         assert_eq!(v1.headers["content-type"], "application/protobuf");
-        let trace = Trace::merge(Trace::decode(&encode(&three_traces()[1])).unwrap()).unwrap();
+        let trace =
+            Trace::merge(Trace::decode(&encode_apart(&three_traces()[1])).unwrap()).unwrap();
         let mut expected = Vec::new();
         encode_for_clients(&trace, &mut expected).unwrap();
         assert_eq!(v1.body, expected);
@@ -116,8 +117,7 @@ async fn a_missing_trace_is_404_in_v1_and_empty_in_v2() {
 async fn shared_span_ids_of_zipkin_are_told_apart() {
     let cluster = TestCluster::new(1);
     let server = root(1, 10);
-    let client = TestSpan { id: server.id, kind: 3, ..child(&server, 2) };
-    let client = TestSpan { parent: 77, ..client };
+    let client = SpanDraft { id: server.id, parent: 77u64.to_be_bytes(), ..child(&server, 2) };
     cluster.append(0, &[server, client]);
     let response = cluster.get_with("/api/traces/1", &[("accept", "application/protobuf")]).await;
     let trace = Trace::decode(&response.body.into()).unwrap().remove(0);
@@ -136,7 +136,7 @@ async fn a_trace_over_the_size_limit_is_reported() {
     let query = QueryConfig { trace_bytes_max: ByteSize(150), ..QueryConfig::default() };
     let cluster = TestCluster::with(1, QuerierConfig { query, ..QuerierConfig::default() });
     let parent = root(1, 10);
-    let spans: Vec<TestSpan> = (2..20).map(|n| child(&parent, n)).collect();
+    let spans: Vec<SpanDraft> = (2..20).map(|n| child(&parent, n)).collect();
     cluster.append(0, &spans);
     let v1 = cluster.get("/api/traces/1").await;
     assert_eq!(v1.status, 422);
@@ -302,8 +302,7 @@ async fn wrong_requests_are_400_in_plain_text() {
     }
     assert_eq!(cluster.get("/api/v2/search/tag/a").await.status, 404);
     assert_eq!(cluster.get("/api/nothing").await.status, 404);
-    let metrics = cluster.metrics.render().unwrap();
-    assert!(metrics.contains("clew_querier_requests_total{code=\"400\",route=\"search\"} 6"));
+    assert_eq!(cluster.metric(r#"clew_querier_requests_total{code="400",route="search"}"#), 6);
 }
 
 #[tokio::test]
@@ -339,10 +338,8 @@ async fn tenants_are_isolated_unless_queried_together() {
 
 #[tokio::test]
 async fn responses_are_compressed_and_routes_have_the_prefix() {
-    let cluster = TestCluster::with(
-        1,
-        QuerierConfig { http_api_prefix: "/tempo".to_owned(), ..QuerierConfig::default() },
-    );
+    let config = QuerierConfig { http_api_prefix: "/tempo".to_owned(), ..QuerierConfig::default() };
+    let cluster = TestCluster::with(1, config);
     cluster.append(0, &three_traces().concat());
     let response = cluster.get_with("/tempo/api/search", &[("accept-encoding", "gzip")]).await;
     assert_eq!(response.headers["content-encoding"], "gzip");
@@ -363,7 +360,7 @@ async fn queries_are_queued_and_time_out() {
         query_timeout: HumanDuration::seconds(30),
         ..QuerierConfig::default()
     };
-    let cluster = TestCluster::with_leader_wait(1, config, Duration::from_secs(3_600));
+    let cluster = TestCluster::with_leader_wait(1, config, 3_600);
     cluster.append(0, &three_traces().concat());
     cluster.shards[0].unavailable.store(true, std::sync::atomic::Ordering::SeqCst);
     let first = cluster.get("/api/search");
@@ -392,12 +389,11 @@ async fn split_traces(fetched_bytes_max: u64) -> TestCluster {
     let query =
         QueryConfig { fetched_bytes_max: ByteSize(fetched_bytes_max), ..QueryConfig::default() };
     let cluster = TestCluster::with(1, QuerierConfig { query, ..QuerierConfig::default() });
-    let roots: Vec<TestSpan> = (1..=4).map(|n| root(n, n * 60)).collect();
-    cluster.append(0, &roots);
-    cluster.shards[0].flush().await.unwrap();
+    let roots: Vec<SpanDraft> = (1..=4).map(|n| root(n, n * 60)).collect();
+    cluster.append_block(0, &roots).await;
     for (trace, root) in roots.iter().enumerate() {
         let children = if trace == 3 { 20 } else { 1 };
-        let children: Vec<TestSpan> = (2..2 + children).map(|n| child(root, n)).collect();
+        let children: Vec<SpanDraft> = (2..2 + children).map(|n| child(root, n)).collect();
         cluster.append(0, &children);
     }
     cluster.shards[0].flush().await.unwrap();

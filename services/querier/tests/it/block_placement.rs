@@ -188,7 +188,7 @@ async fn a_damaged_block_is_missing_whoever_reads_it() {
         .share_blocks("a", &[("b", other.blocks()), ("c", other.blocks()), ("d", other.blocks())]);
     let response = cluster.search("{}", "").await;
     assert_eq!(response.ids(), ["8", "7", "6", "5", "4", "2", "1"]);
-    assert!(response.partial().unwrap().contains("block"), "{:?}", response.partial());
+    response.assert_lacks("block");
 }
 
 #[tokio::test]

@@ -6,9 +6,9 @@ use clew_model::otlp::view::kind;
 use clew_model::time::{MINUTE_NANOS, parse_timestamp};
 use serde_json::{Value, json};
 
+use crate::spans::{MILLI, SpanDraft};
 use crate::traffic::{
-    END, MILLI, SpanDraft, Traffic, assert_near, items, minute_start, number, row, rows, sorted,
-    text,
+    END, Traffic, assert_near, items, minute_start, number, row, rows, sorted, text,
 };
 
 const PATH: &str = "/api/changes";

@@ -7,8 +7,10 @@ use clew_model::{TenantId, TraceId, UnixNanos};
 use clew_querier::QuerierConfig;
 use clew_runtime::units::ByteSize;
 
+use crate::cluster::Parameters;
 use crate::receiver::advance_until;
-use crate::traffic::{END, Parameters, START, SpanDraft, Traffic, items, row, rows, text};
+use crate::spans::SpanDraft;
+use crate::traffic::{END, START, Traffic, items, row, rows, text};
 
 const SUBTOTAL_HITS: &str =
     r#"clew_querier_memory_cache_requests_total{cache="subtotals",result="hit"}"#;

@@ -1,7 +1,7 @@
 //! A cluster of one querier or several, a metastore and shards, all in this process.
 
+use std::fmt::Display;
 use std::sync::Arc;
-use std::time::Duration;
 
 use axum::body::Body;
 use clew_bucket::Bucket;
@@ -16,29 +16,39 @@ use clew_querier::{
     LeaderConnection, PeerQuerier, Querier, QuerierConfig, QuerierDeps, ReadRouter, VersionInfo,
 };
 use clew_runtime::clock::ManualTime;
+use clew_runtime::units::HumanDuration;
 use clew_runtime::{Deps, MetricsRegistry, Rng, StopToken, TaskSpawner};
 use http::{HeaderMap, Request, StatusCode};
 use parking_lot::Mutex;
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use tower::ServiceExt;
 
 use crate::metastore::FakeMetastore;
 use crate::receiver::FakeReceiver;
 use crate::shard::FakeShard;
-use crate::spans::TestSpan;
+use crate::spans::SpanDraft;
 
 /// The initial time of the tests' clock.
 pub(crate) const NOW: UnixNanos = UnixNanos::from_seconds(2_000_000);
 
+pub(crate) type Parameters<'a> = &'a [(&'a str, &'a dyn Display)];
+
+pub(crate) fn query_string(parameters: Parameters<'_>) -> String {
+    let pairs = parameters.iter().map(|(name, value)| {
+        format!("{name}={}", utf8_percent_encode(&value.to_string(), NON_ALPHANUMERIC))
+    });
+    Vec::from_iter(pairs).join("&")
+}
+
 /// A querier with a fake metastore and fake shards.
+#[derive(Clone)]
 pub(crate) struct TestCluster {
     pub(crate) metastore: FakeMetastore,
     pub(crate) shards: Vec<FakeShard>,
     pub(crate) bucket: Bucket,
     config: QuerierConfig,
     pub(crate) querier: Querier,
-    queriers: Arc<Mutex<Arc<[PeerQuerier]>>>,
-    /// The feature level of the cluster.
-    pub(crate) level: Arc<Mutex<FeatureLevel>>,
+    pub(crate) router: FakeRouter,
     pub(crate) metrics: MetricsRegistry,
     pub(crate) tasks: TaskSpawner,
     pub(crate) time: ManualTime,
@@ -83,13 +93,19 @@ impl TestResponse {
     pub(crate) fn partial(&self) -> Option<&str> {
         self.headers.get("x-clew-partial").map(|value| value.to_str().unwrap())
     }
+
+    #[track_caller]
+    pub(crate) fn assert_lacks(&self, source: &str) {
+        assert!(self.partial().unwrap().contains(source), "{:?}", self.partial());
+    }
 }
 
 /// A fixed topology: the shard leaders, the peer queriers and the feature level.
-struct FakeRouter {
+#[derive(Clone)]
+pub(crate) struct FakeRouter {
     shards: Vec<FakeShard>,
     queriers: Arc<Mutex<Arc<[PeerQuerier]>>>,
-    level: Arc<Mutex<FeatureLevel>>,
+    pub(crate) level: Arc<Mutex<FeatureLevel>>,
 }
 
 impl ReadRouter for FakeRouter {
@@ -119,17 +135,12 @@ impl TestCluster {
 
     /// The same with other settings.
     pub(crate) fn with(shards: u32, config: QuerierConfig) -> TestCluster {
-        TestCluster::with_leader_wait(shards, config, Duration::ZERO)
+        TestCluster::with_leader_wait(shards, config, 0)
     }
 
-    /// The same with a querier that waits up to `wait` for leaders.
-    pub(crate) fn with_leader_wait(
-        shards: u32,
-        config: QuerierConfig,
-        wait: Duration,
-    ) -> TestCluster {
-        let config =
-            QuerierConfig { leader_wait: clew_runtime::units::HumanDuration(wait), ..config };
+    /// The same with a querier that waits up to so many seconds for leaders.
+    pub(crate) fn with_leader_wait(shards: u32, config: QuerierConfig, wait: u64) -> TestCluster {
+        let config = QuerierConfig { leader_wait: HumanDuration::seconds(wait), ..config };
         let metastore = FakeMetastore::default();
         create(&metastore, shards);
         let time = ManualTime::at(NOW);
@@ -138,27 +149,19 @@ impl TestCluster {
         let shard =
             |n| FakeShard::new(ShardId(n), metastore.clone(), bucket.clone(), deps.tasks.clone());
         let shards: Vec<FakeShard> = (0..shards).map(shard).collect();
-        let (tasks, metrics) = (deps.tasks.clone(), deps.metrics.clone());
-        let queriers = Arc::default();
         let level = Arc::new(Mutex::new(FeatureRange::SUPPORTED.newest));
-        let router = FakeRouter {
-            shards: shards.clone(),
-            queriers: Arc::clone(&queriers),
-            level: Arc::clone(&level),
-        };
+        let router = FakeRouter { shards: shards.clone(), queriers: Arc::default(), level };
         let receiver = Arc::default();
-        let parts = parts(&metastore, &bucket, router, &receiver);
-        let querier = config.clone().build(deps, parts).unwrap();
+        let parts = parts(&metastore, &bucket, &router, &receiver);
         TestCluster {
+            tasks: deps.tasks.clone(),
+            metrics: deps.metrics.clone(),
+            querier: config.clone().build(deps, parts).unwrap(),
             metastore,
             shards,
             bucket,
             config,
-            querier,
-            queriers,
-            level,
-            metrics,
-            tasks,
+            router,
             time,
             stop: StopToken::new(),
             receiver,
@@ -167,29 +170,16 @@ impl TestCluster {
 
     /// The same cluster seen through one more querier, with a cache of its own.
     pub(crate) fn another_querier(&self) -> TestCluster {
-        let clock = self.time.clock();
-        let deps = Deps { clock, rng: Rng::seeded(2), ..Deps::system(2) };
-        let (tasks, metrics) = (deps.tasks.clone(), deps.metrics.clone());
-        let queriers = Arc::default();
-        let router = FakeRouter {
-            shards: self.shards.clone(),
-            queriers: Arc::clone(&queriers),
-            level: Arc::clone(&self.level),
-        };
-        let parts = parts(&self.metastore, &self.bucket, router, &self.receiver);
+        let deps = Deps { clock: self.time.clock(), rng: Rng::seeded(2), ..Deps::system(2) };
+        let router = FakeRouter { queriers: Arc::default(), ..self.router.clone() };
+        let parts = parts(&self.metastore, &self.bucket, &router, &self.receiver);
         TestCluster {
-            metastore: self.metastore.clone(),
-            shards: self.shards.clone(),
-            bucket: self.bucket.clone(),
-            config: self.config.clone(),
+            tasks: deps.tasks.clone(),
+            metrics: deps.metrics.clone(),
             querier: self.config.clone().build(deps, parts).unwrap(),
-            queriers,
-            level: Arc::clone(&self.level),
-            metrics,
-            tasks,
-            time: self.time.clone(),
+            router,
             stop: StopToken::new(),
-            receiver: Arc::clone(&self.receiver),
+            ..self.clone()
         }
     }
 
@@ -199,7 +189,7 @@ impl TestCluster {
             |name: &str, channel| PeerQuerier { node: NodeId::parse(name).unwrap(), channel };
         let mut peers = vec![peer(own, None)];
         peers.extend(others.iter().map(|(name, channel)| peer(name, Some(channel.clone()))));
-        *self.queriers.lock() = peers.into();
+        *self.router.queriers.lock() = peers.into();
     }
 
     /// A channel to this querier's leaf service.
@@ -226,8 +216,14 @@ impl TestCluster {
     }
 
     /// Appends spans of the only tenant to a shard.
-    pub(crate) fn append(&self, shard: usize, spans: &[TestSpan]) {
+    pub(crate) fn append(&self, shard: usize, spans: &[SpanDraft]) {
         self.shards[shard].append(&TenantId::single(), spans, false);
+    }
+
+    /// The same, followed by a flush of that shard.
+    pub(crate) async fn append_block(&self, shard: usize, spans: &[SpanDraft]) {
+        self.append(shard, spans);
+        self.shards[shard].flush().await.unwrap();
     }
 
     /// Sends a GET request as the only tenant.
@@ -253,30 +249,26 @@ impl TestCluster {
 
     /// Counts the spans that start in the range and match a filter.
     pub(crate) async fn count(&self, filter: &str, start: u64, end: u64) -> f64 {
-        let query = format!("{filter} | count_over_time()");
-        let query =
-            percent_encoding::utf8_percent_encode(&query, percent_encoding::NON_ALPHANUMERIC);
-        let path = format!("/api/metrics/query?q={query}&start={start}&end={end}");
+        let query = query_string(&[("q", &format!("{filter} | count_over_time()"))]);
+        let path = format!("/api/metrics/query?{query}&start={start}&end={end}");
         self.get(&path).await.complete_json()["series"][0]["value"].as_f64().unwrap()
     }
 
     /// Runs a TraceQL search. `more` is appended to the query string.
     pub(crate) async fn search(&self, query: &str, more: &str) -> TestResponse {
-        let query =
-            percent_encoding::utf8_percent_encode(query, percent_encoding::NON_ALPHANUMERIC);
-        self.get(&format!("/api/search?q={query}{more}")).await
+        self.get(&format!("/api/search?{}{more}", query_string(&[("q", &query)]))).await
     }
 }
 
 fn parts(
     metastore: &FakeMetastore,
     bucket: &Bucket,
-    router: FakeRouter,
+    router: &FakeRouter,
     receiver: &Arc<FakeReceiver>,
 ) -> QuerierDeps {
     QuerierDeps {
         metastore: metastore.channel(),
-        shards: Arc::new(router),
+        shards: Arc::new(router.clone()),
         bucket: bucket.clone(),
         version: VersionInfo { version: "0.1.0".to_owned(), ..VersionInfo::default() },
         http_client: Some(Arc::clone(receiver) as _),

@@ -1,7 +1,7 @@
 //! The cost of a diagnosis with a filter, which samples traces from each part of its range.
 
 use crate::cluster::{NOW, TestCluster};
-use crate::spans::{SECOND, TestSpan, root, trace_id};
+use crate::spans::{SECOND, SpanDraft, root, span_id, trace_id};
 
 const LARGE: u64 = 1_000_000;
 
@@ -13,17 +13,10 @@ async fn a_large_split_trace_is_not_read_again_for_each_part_of_the_range() {
         let cluster = TestCluster::new(1);
         let first = root(LARGE, now - 3_300);
         let child = |number: u64| {
-            let start = first.start + number * distance;
-            TestSpan {
-                id: first.id + number,
-                parent: first.id,
-                start,
-                end: start + 1,
-                ..first.clone()
-            }
+            let (id, start) = (span_id(LARGE, 1 + number), first.start + number * distance);
+            SpanDraft { id, parent: first.id, start, nanos: 1, ..first.clone() }
         };
-        cluster.append(0, &Vec::from_iter((1..2_000).map(child)));
-        cluster.shards[0].flush().await;
+        cluster.append_block(0, &Vec::from_iter((1..2_000).map(child))).await;
         cluster.append(0, std::slice::from_ref(&first));
         // More traces than one search samples.
         cluster.append(0, &Vec::from_iter((1..=1_200).map(|trace| root(trace, now - 3 * trace))));

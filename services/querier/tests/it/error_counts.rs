@@ -7,9 +7,10 @@ use clew_model::time::{MINUTE_NANOS, parse_timestamp};
 use clew_querier::QuerierConfig;
 use serde_json::{Value, json};
 
+use crate::cluster::Parameters;
+use crate::spans::{MILLI, SpanDraft};
 use crate::traffic::{
-    END, MILLI, Parameters, START, SpanDraft, Traffic, hex, items, minute_start, number, row, rows,
-    sorted, text,
+    END, START, Traffic, hex, items, minute_start, number, row, rows, sorted, text,
 };
 
 const KEY: &str = "service operation peer exception_type message";

@@ -5,7 +5,8 @@ use std::sync::atomic::Ordering;
 use clew_model::otlp::view::kind;
 use serde_json::{Value, json};
 
-use crate::traffic::{END, Parameters, Traffic, items, number, row, rows, sorted, text};
+use crate::cluster::Parameters;
+use crate::traffic::{END, Traffic, items, number, row, rows, sorted, text};
 
 const PATH: &str = "/api/errors";
 

@@ -10,7 +10,7 @@ use clew_runtime::units::HumanDuration;
 use serde_json::json;
 
 use crate::cluster::TestCluster;
-use crate::spans::{TestSpan, child, root};
+use crate::spans::{child, root};
 
 /// Traces 1 to `count`, a minute apart, trace n on shard n modulo the number of shards.
 fn fill(cluster: &TestCluster, count: u64) {
@@ -92,8 +92,7 @@ async fn a_flush_between_cut_and_read_starts_the_query_again() {
         let response = cluster.search("{}", "").await;
         assert_eq!(response.ids(), ["4", "3", "2", "1"]);
         assert_eq!(response.partial(), None);
-        let metrics = cluster.metrics.render().unwrap();
-        assert!(!metrics.contains("clew_querier_restarts_total 0"), "{metrics}");
+        assert_ne!(cluster.metric("clew_querier_restarts_total"), 0);
         cluster.append(0, &[child(&root(4, 240), 2)]);
         cluster.shards[0].flushes_before_read.store(1, SeqCst);
         assert_eq!(span_count(&cluster, 4).await, 2);
@@ -130,7 +129,7 @@ async fn a_shard_that_flushes_during_every_attempt_is_reported_missing() {
     cluster.shards[0].flushes_before_read.store(usize::MAX, SeqCst);
     cluster.shards[0].grows.store(true, SeqCst);
     let response = cluster.search("{}", "").await;
-    assert!(response.partial().unwrap().contains("shard 0"), "{:?}", response.partial());
+    response.assert_lacks("shard 0");
     assert_eq!(response.json()["status"], "PARTIAL");
 }
 
@@ -138,10 +137,8 @@ async fn a_shard_that_flushes_during_every_attempt_is_reported_missing() {
 async fn split_traces_are_evaluated_whole() {
     let cluster = TestCluster::new(2);
     let parent = root(1, 60);
-    cluster.append(0, std::slice::from_ref(&parent));
-    cluster.shards[0].flush().await.unwrap();
-    cluster.append(0, &[child(&parent, 2), parent.clone()]);
-    cluster.shards[0].flush().await.unwrap();
+    cluster.append_block(0, std::slice::from_ref(&parent)).await;
+    cluster.append_block(0, &[child(&parent, 2), parent.clone()]).await;
     cluster.shards[1].append(&TenantId::single(), &[child(&parent, 3)], true);
     cluster.append(0, &[child(&parent, 4)]);
     cluster.append(0, &[root(2, 120)]);
@@ -163,12 +160,9 @@ async fn split_traces_are_evaluated_whole() {
 async fn a_split_trace_is_found_where_only_another_fragment_is_in_range() {
     let cluster = TestCluster::new(1);
     let parent = root(1, 10_000);
-    let late = TestSpan { start: parent.start + 1_800 * 1_000_000_000, ..child(&parent, 2) };
-    let late = TestSpan { end: late.start + 1_000_000_000, ..late };
-    cluster.append(0, &[parent]);
-    cluster.shards[0].flush().await.unwrap();
-    cluster.append(0, &[late]);
-    cluster.shards[0].flush().await.unwrap();
+    let late = child(&parent, 2).later(1_800_000);
+    cluster.append_block(0, &[parent]).await;
+    cluster.append_block(0, &[late]).await;
     // The root matches, but only the late child is in the range.
     let range = "&start=11790&end=11900";
     assert_eq!(cluster.search("{ kind = server }", range).await.ids(), ["1"]);
@@ -185,11 +179,7 @@ async fn a_shard_without_a_leader_is_named() {
     let response = cluster.search("{}", "").await;
     // Its blocks are still read.
     assert_eq!(response.ids(), ["4", "3", "2", "1"]);
-    assert!(
-        response.partial().unwrap().contains("shard 0: not the leader"),
-        "{:?}",
-        response.partial()
-    );
+    response.assert_lacks("shard 0: not the leader");
     assert_eq!(response.json()["status"], "PARTIAL");
     assert!(response.json()["message"].as_str().unwrap().contains("shard 0"));
     let found = cluster.get("/api/v2/traces/1").await;
@@ -210,8 +200,7 @@ async fn a_shard_without_a_leader_is_named() {
 
 #[tokio::test]
 async fn a_new_leader_is_waited_for() {
-    let cluster =
-        TestCluster::with_leader_wait(1, QuerierConfig::default(), Duration::from_secs(3));
+    let cluster = TestCluster::with_leader_wait(1, QuerierConfig::default(), 3);
     fill(&cluster, 1);
     cluster.shards[0].unavailable.store(true, SeqCst);
     let response = cluster.search("{}", "");
@@ -262,11 +251,7 @@ async fn without_a_metastore_the_last_view_serves() {
     let response = cluster.search("{}", "").await;
     // The leader names the objects that the old view lacks.
     assert_eq!(response.ids(), ["2", "1"]);
-    assert!(
-        response.partial().unwrap().contains("metastore: no leader"),
-        "{:?}",
-        response.partial()
-    );
+    response.assert_lacks("metastore: no leader");
     cluster.time.advance(Duration::from_secs(601));
     let response = cluster.search("{}", "").await;
     assert_eq!(response.status, 503);
@@ -285,7 +270,7 @@ async fn a_damaged_block_is_named_and_quarantined() {
     }
     let response = cluster.search("{}", "").await;
     assert_eq!(response.ids(), ["4", "2"]);
-    assert!(response.partial().unwrap().contains("block flush/00001/"), "{:?}", response.partial());
+    response.assert_lacks("block flush/00001/");
     let found = cluster.get("/api/v2/traces/2").await;
     assert_eq!(found.json()["status"], "PARTIAL");
     for _ in 0..10_000 {
@@ -298,11 +283,10 @@ async fn a_damaged_block_is_named_and_quarantined() {
     assert_eq!(cluster.quarantined(), 1);
     let response = cluster.search("{}", "").await;
     assert_eq!(response.ids(), ["4", "2"]);
-    assert!(response.partial().unwrap().contains("quarantined"), "{:?}", response.partial());
+    response.assert_lacks("quarantined");
     let elsewhere = cluster.search("{}", "&start=1&end=2").await;
     assert_eq!(elsewhere.partial(), None, "a time it has no spans of misses nothing");
-    let metrics = cluster.metrics.render().unwrap();
-    assert!(metrics.contains("clew_querier_damaged_blocks_total 1"), "{metrics}");
+    assert_eq!(cluster.metric("clew_querier_damaged_blocks_total"), 1);
     cluster.stop.stop();
     cluster.tasks.finish().await;
 }
@@ -315,6 +299,6 @@ async fn an_object_that_is_gone_is_named_but_not_quarantined() {
     cluster.bucket.delete(&object.key.to_string()).await.unwrap();
     let response = cluster.search("{}", "").await;
     assert_eq!(response.ids(), ["4", "2"]);
-    assert!(response.partial().unwrap().contains("block flush/00001/"), "{:?}", response.partial());
+    response.assert_lacks("block flush/00001/");
     assert_eq!(cluster.quarantined(), 0);
 }

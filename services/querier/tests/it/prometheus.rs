@@ -4,25 +4,22 @@ use axum::body::Body;
 use clew_model::TenantId;
 use clew_querier::{QuerierConfig, QueryConfig};
 use http::{Request, StatusCode, header};
-use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Value, json};
 
-use crate::cluster::{NOW, TestCluster};
-use crate::spans::{TestSpan, child, root};
+use crate::cluster::{NOW, TestCluster, query_string};
+use crate::spans::{SpanDraft, child, root};
 
 const API: &str = "/prometheus/api/v1";
 
 /// Ten minutes with six requests each, one of which fails. Each request calls a database.
-fn requests() -> Vec<TestSpan> {
+fn requests() -> Vec<SpanDraft> {
     let now = NOW.as_seconds();
     let start = now - now % 60 - 600;
     let mut spans = Vec::new();
     for number in 0..60 {
-        let mut request = root(number + 1, start + number * 10 + 5);
-        request.name = "GET /".to_owned();
-        request.status = if number % 6 == 0 { 2 } else { 0 };
-        let mut call = child(&request, 2);
-        call.service = "shop";
+        let request = root(number + 1, start + number * 10 + 5).name("GET /");
+        let request = request.failed_if(number % 6 == 0);
+        let call = child(&request, 2).service("shop");
         spans.extend([request, call]);
     }
     spans
@@ -30,8 +27,8 @@ fn requests() -> Vec<TestSpan> {
 
 async fn shop_cluster() -> TestCluster {
     let cluster = TestCluster::new(2);
-    let (first, second): (Vec<TestSpan>, Vec<TestSpan>) =
-        requests().into_iter().partition(|span| span.trace.is_multiple_of(2));
+    let (first, second): (Vec<SpanDraft>, Vec<SpanDraft>) =
+        requests().into_iter().partition(|span| span.trace().is_multiple_of(2));
     cluster.append(0, &first);
     cluster.append(1, &second);
     cluster.shards[0].flush().await.unwrap();
@@ -39,10 +36,7 @@ async fn shop_cluster() -> TestCluster {
 }
 
 async fn form(cluster: &TestCluster, path: &str, pairs: &[(&str, &str)]) -> (StatusCode, Value) {
-    let encoded = |(name, value): &(&str, &str)| {
-        format!("{name}={}", utf8_percent_encode(value, NON_ALPHANUMERIC))
-    };
-    let body = pairs.iter().map(encoded).collect::<Vec<_>>().join("&");
+    let body = query_string(&Vec::from_iter(pairs.iter().map(|(name, text)| (*name, text as _))));
     let request = Request::post(format!("{API}/{path}"))
         .header(header::CONTENT_TYPE, "application/x-www-form-urlencoded")
         .body(Body::from(body))

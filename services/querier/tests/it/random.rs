@@ -10,12 +10,12 @@ use clew_test_features::sampled_cases;
 use proptest::prelude::*;
 
 use crate::cluster::TestCluster;
-use crate::spans::{SECOND, TestSpan, Value, root};
+use crate::spans::{SECOND, SpanDraft, child, root};
 
 /// A write to the cluster.
 #[derive(Debug, Clone)]
 enum WorkloadStep {
-    Append { shard: usize, spans: Vec<TestSpan>, fallback: bool },
+    Append { shard: usize, spans: Vec<SpanDraft>, fallback: bool },
     Flush { shard: usize },
 }
 
@@ -23,25 +23,17 @@ const SHARDS: usize = 2;
 
 /// Traces are a quarter of an hour apart, and spans of a trace at most half an hour. A span is
 /// determined by its number, so that duplicates are identical.
-fn span() -> impl Strategy<Value = TestSpan> {
+fn span() -> impl Strategy<Value = SpanDraft> {
     (1..7u64, 1..6u64).prop_map(|(trace, number)| {
         let first = root(trace, 10_000 + trace * 900);
         if number == 1 {
             return first;
         }
         let start = first.start + (trace + number) % 3 * 600 * SECOND + number;
-        TestSpan {
-            id: trace * 1_000 + number,
-            parent: first.id,
-            name: format!("step {number}"),
-            service: if number.is_multiple_of(2) { "db" } else { "shop" },
-            kind: 3,
-            status: if number == 3 { 2 } else { 0 },
-            start,
-            end: start + number * SECOND,
-            attributes: vec![("code", Value::Int(number.cast_signed() % 3))],
-            ..first
-        }
+        let step = SpanDraft { start, nanos: number * SECOND, ..child(&first, number) };
+        let step = step.service(if number.is_multiple_of(2) { "db" } else { "shop" });
+        let step = step.name(format!("step {number}")).failed_if(number == 3);
+        step.without_attributes().with("code", number % 3)
     })
 }
 
@@ -49,11 +41,11 @@ fn steps() -> impl Strategy<Value = Vec<WorkloadStep>> {
     let append =
         (prop::collection::vec(span(), 1..5), any::<bool>()).prop_map(|(spans, unavailable)| {
             // A trace goes to its home shard, unless it fails over to another one.
-            let home = usize::try_from(spans[0].trace).unwrap() % SHARDS;
+            let home = usize::try_from(spans[0].trace()).unwrap() % SHARDS;
             let shard = if unavailable { (home + 1) % SHARDS } else { home };
             let spans = spans
                 .into_iter()
-                .filter(|span| usize::try_from(span.trace).unwrap() % SHARDS == home)
+                .filter(|span| usize::try_from(span.trace()).unwrap() % SHARDS == home)
                 .collect();
             WorkloadStep::Append { shard, spans, fallback: unavailable }
         });
@@ -62,7 +54,7 @@ fn steps() -> impl Strategy<Value = Vec<WorkloadStep>> {
 }
 
 /// A filter as TraceQL, and as a predicate.
-type Filter = (&'static str, fn(&TestSpan) -> bool);
+type Filter = (&'static str, fn(&SpanDraft) -> bool);
 
 const FILTERS: [Filter; 6] = [
     ("{}", |_| true),
@@ -71,17 +63,17 @@ const FILTERS: [Filter; 6] = [
     ("{ status = error && span.code = 0 }", |span| span.status == 2),
     ("{ name =~ \"step [24]\" }", |span| matches!(span.name.as_str(), "step 2" | "step 4")),
     ("{ duration > 4s || .http.status_code = 200 }", |span| {
-        span.end - span.start > 4 * SECOND || span.kind == 2
+        span.nanos > 4 * SECOND || span.kind == 2
     }),
 ];
 
 /// Every span once, by trace.
-fn whole_traces(steps: &[WorkloadStep]) -> BTreeMap<u64, Vec<TestSpan>> {
-    let mut traces: BTreeMap<u64, BTreeMap<u64, TestSpan>> = BTreeMap::new();
+fn whole_traces(steps: &[WorkloadStep]) -> BTreeMap<u64, Vec<SpanDraft>> {
+    let mut traces: BTreeMap<u64, BTreeMap<[u8; 8], SpanDraft>> = BTreeMap::new();
     for step in steps {
         if let WorkloadStep::Append { spans, .. } = step {
             for span in spans {
-                traces.entry(span.trace).or_default().insert(span.id, span.clone());
+                traces.entry(span.trace()).or_default().insert(span.id, span.clone());
             }
         }
     }
@@ -89,7 +81,7 @@ fn whole_traces(steps: &[WorkloadStep]) -> BTreeMap<u64, Vec<TestSpan>> {
 }
 
 fn expected(
-    traces: &BTreeMap<u64, Vec<TestSpan>>,
+    traces: &BTreeMap<u64, Vec<SpanDraft>>,
     filter: &Filter,
     range: (u64, u64),
 ) -> Vec<String> {
@@ -98,7 +90,7 @@ fn expected(
         .filter(|(_, spans)| spans.iter().any(filter.1))
         .filter_map(|(id, spans)| {
             let start = spans.iter().map(|span| span.start).min()?;
-            let end = spans.iter().map(|span| span.end).max()?;
+            let end = spans.iter().map(|span| span.start + span.nanos).max()?;
             let inside = start < (range.1 + 1) * SECOND && end >= range.0 * SECOND;
             inside.then_some((std::cmp::Reverse(start), *id))
         })
@@ -115,7 +107,7 @@ async fn check(steps: Vec<WorkloadStep>, limit: usize, start: u64, length: u64, 
     }
     if limit == 1 {
         // Queries do not depend on the feature level.
-        *cluster.level.lock() = FeatureLevel::OLDEST;
+        *cluster.router.level.lock() = FeatureLevel::OLDEST;
     }
     for step in &steps {
         match step {
@@ -140,7 +132,7 @@ async fn check(steps: Vec<WorkloadStep>, limit: usize, start: u64, length: u64, 
         let response = cluster.search(filter.0, &range).await;
         let inside = expected(&traces, filter, (start, start + length));
         assert_eq!(response.ids(), inside, "{} {range}", filter.0);
-        let matched = |span: &&TestSpan| filter.1(span);
+        let matched = |span: &&SpanDraft| filter.1(span);
         for found in response.json()["traces"].as_array().unwrap() {
             let id = u64::from_str_radix(found["traceID"].as_str().unwrap(), 16).unwrap();
             let matching = traces[&id].iter().filter(matched).count();
@@ -151,7 +143,7 @@ async fn check(steps: Vec<WorkloadStep>, limit: usize, start: u64, length: u64, 
         cluster.shards[1].flushes_before_read.store(flushes, SeqCst);
         let response = cluster.count(filter.0, start, start + length.max(1)).await;
         let inside = start * SECOND..=(start + length.max(1)) * SECOND;
-        let counts = |span: &&TestSpan| filter.1(span) && inside.contains(&span.start);
+        let counts = |span: &&SpanDraft| filter.1(span) && inside.contains(&span.start);
         let expected = traces.values().flatten().filter(counts).count();
         assert_eq!(response, expected as f64, "{} {inside:?}", filter.0);
     }

@@ -26,7 +26,7 @@ use parking_lot::Mutex;
 use tonic::{Request, Response, Status};
 
 use crate::metastore::FakeMetastore;
-use crate::spans::{TestSpan, encode};
+use crate::spans::{SpanDraft, encode_apart};
 
 /// Clones share the shard.
 #[derive(Clone)]
@@ -138,8 +138,8 @@ impl FakeShard {
     }
 
     /// Appends one entry. `fallback` for spans whose home is another shard.
-    pub(crate) fn append(&self, tenant: &TenantId, spans: &[TestSpan], fallback: bool) {
-        self.append_request(tenant, encode(spans), fallback);
+    pub(crate) fn append(&self, tenant: &TenantId, spans: &[SpanDraft], fallback: bool) {
+        self.append_request(tenant, encode_apart(spans), fallback);
     }
 
     /// The same for spans that are already encoded.

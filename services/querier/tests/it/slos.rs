@@ -1,20 +1,17 @@
 //! An SLO has one answer, whether rollups or spans give it.
 
-use http::{Method, StatusCode};
+use http::StatusCode;
 use serde_json::{Value, json};
 
-use crate::traffic::{
-    START, SpanDraft, Traffic, assert_near, items, number, row, rows, sorted, text,
-};
+use crate::spans::SpanDraft;
+use crate::traffic::{START, Traffic, assert_near, items, number, row, rows, sorted, text};
 
 /// Sets an SLO of 99 % for the service `shop`, unless `fields` say otherwise.
 async fn define(traffic: &Traffic, name: &str, fields: Value) {
     let mut slo = json!({"service": "shop", "target": 99});
     slo.as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
     slo.as_object_mut().unwrap().retain(|_, value| !value.is_null());
-    let response =
-        traffic.request(Method::PUT, &format!("/api/slos/{name}"), &[], slo.to_string()).await;
-    assert_eq!(response.status, StatusCode::OK, "{}", response.text());
+    traffic.put_slo(name, &slo).await;
 }
 
 async fn status(traffic: &Traffic, name: &str) -> Value {
@@ -164,13 +161,7 @@ async fn the_diagnosis_of_an_slo_has_only_the_causes_of_its_bad_requests() {
     assert_eq!(culprits(&[("service", &"web")]).await[..2], ["payments", "catalog"]);
     assert_eq!(culprits(&[("slo", &"products"), ("service", &"web")]).await, ["catalog"]);
     assert_eq!(culprits(&[("slo", &"checkout")]).await, ["payments"]);
-    let other = traffic
-        .request(
-            Method::GET,
-            "/api/diagnose",
-            &[("slo", &"products"), ("service", &"catalog")],
-            String::new(),
-        )
-        .await;
+    let other =
+        traffic.try_get("/api/diagnose", &[("slo", &"products"), ("service", &"catalog")]).await;
     assert!(other.status == StatusCode::NOT_FOUND && other.text().contains("no SLO \"products\""));
 }

@@ -51,8 +51,7 @@ async fn series_grow_while_a_metrics_query_is_running() {
     };
     let a = TestCluster::with(1, config);
     for n in 1..=BLOCKS {
-        a.append(0, &[root(n, n * 60)]);
-        a.shards[0].flush().await.unwrap();
+        a.append_block(0, &[root(n, n * 60)]).await;
     }
     let b = a.another_querier();
     let mut client = StreamingQuerierClient::new(Channel::local(a.querier.server()));

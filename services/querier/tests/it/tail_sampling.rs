@@ -7,11 +7,12 @@ use std::time::Duration;
 
 use clew_querier::QuerierConfig;
 use clew_runtime::units::HumanDuration;
-use http::{Method, StatusCode};
 use serde_json::json;
 
+use crate::cluster::Parameters;
 use crate::receiver::advance_until;
-use crate::traffic::{END, Parameters, START, SpanDraft, Traffic, assert_near, items, number};
+use crate::spans::SpanDraft;
+use crate::traffic::{END, START, Traffic, assert_near, items, number};
 
 /// Adds a root span as a tail sampler would: every failed one, and one in eight of the others.
 fn sample(traffic: &Traffic, root: SpanDraft, has_failed: bool) -> Option<SpanDraft> {
@@ -35,9 +36,7 @@ fn send_outage(traffic: &Traffic, minutes: Range<i64>) {
 }
 
 async fn define_slo(traffic: &Traffic) {
-    let slo = json!({"service": "shop", "target": 99}).to_string();
-    let response = traffic.request(Method::PUT, "/api/slos/up", &[], slo).await;
-    assert_eq!(response.status, StatusCode::OK, "{}", response.text());
+    traffic.put_slo("up", &json!({"service": "shop", "target": 99})).await;
 }
 
 fn searches(traffic: &Traffic) -> usize {
@@ -118,13 +117,9 @@ async fn responses_are_partial_if_the_search_fails() {
     for route in
         ["service-health", "service-graph", "service-history", "changes", "diagnose", "slos"]
     {
-        let path = format!("/api/{route}");
-        let response = traffic.request(Method::GET, &path, hour, String::new()).await;
-        let text = response.text();
-        assert!(
-            response.partial().is_some_and(|why| why.contains("tail sampler")),
-            "{route}: {text}"
-        );
+        let response = traffic.try_get(&format!("/api/{route}"), hour).await;
+        let (text, why) = (response.text(), response.partial().unwrap_or_default());
+        assert!(why.contains("tail sampler"), "{route}: {text}");
         assert_eq!(response.json()["status"], "PARTIAL", "{route}");
     }
 }

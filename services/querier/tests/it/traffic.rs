@@ -1,142 +1,24 @@
 //! Traffic in the hour before the tests' present, for the rules of analyses, SLOs and usage.
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
-use std::fmt::Display;
 use std::time::Duration;
 
 use axum::body::Body;
 use clew_catalog::{CatalogCommand, FeatureRange, RaiseFeatureLevel};
-use clew_model::otlp::view::{kind, status};
-use clew_model::otlp::writer::{
-    NO_ATTRIBUTES, SpanList, SpanWriter, encode_resource, encode_scope, put_resource_spans,
-};
+use clew_model::otlp::view::kind;
 use clew_model::time::{MINUTE_NANOS, SECOND_NANOS};
 use clew_model::{TenantId, UnixNanos};
 use clew_querier::QuerierConfig;
-use http::{Method, Request, StatusCode};
-use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use http::request::Builder;
+use http::{Request, StatusCode};
 use serde_json::Value;
 
-use crate::cluster::{NOW, TestCluster, TestResponse};
+use crate::cluster::{NOW, Parameters, TestCluster, TestResponse, query_string};
+use crate::spans::{MILLI, SpanDraft, encode};
 
 /// The hour, in seconds since 1970. The clock stands a little after its end.
 pub(crate) const START: u64 = 1_800_001_800;
 pub(crate) const END: u64 = START + 3_600;
-
-pub(crate) const MILLI: u64 = 1_000_000;
-
-pub(crate) type Parameters<'a> = &'a [(&'a str, &'a dyn Display)];
-
-/// A span with its resource. It is a server span of a millisecond until a method says otherwise.
-#[derive(Debug, Clone, Default)]
-pub(crate) struct SpanDraft {
-    pub(crate) trace_id: [u8; 16],
-    pub(crate) id: [u8; 8],
-    pub(crate) start: u64,
-    pub(crate) nanos: u64,
-    pub(crate) library: &'static str,
-    pub(crate) link: Option<([u8; 16], [u8; 8])>,
-    parent: [u8; 8],
-    name: String,
-    kind: i32,
-    status: i32,
-    message: String,
-    trace_state: &'static str,
-    attributes: Vec<(String, Value)>,
-    resource: Vec<(String, Value)>,
-    exception: Option<[String; 3]>,
-}
-
-impl SpanDraft {
-    pub(crate) fn name(self, name: impl Into<String>) -> Self {
-        SpanDraft { name: name.into(), ..self }
-    }
-
-    pub(crate) fn kind(self, kind: i32) -> Self {
-        SpanDraft { kind, ..self }
-    }
-
-    pub(crate) fn client(self) -> Self {
-        self.kind(kind::CLIENT)
-    }
-
-    pub(crate) fn ms(self, ms: u64) -> Self {
-        self.nanos(ms * MILLI)
-    }
-
-    pub(crate) fn nanos(self, nanos: u64) -> Self {
-        SpanDraft { nanos, ..self }
-    }
-
-    pub(crate) fn later(self, ms: i64) -> Self {
-        SpanDraft { start: self.start.saturating_add_signed(ms * 1_000_000), ..self }
-    }
-
-    pub(crate) fn failed_if(self, has_failed: bool) -> Self {
-        SpanDraft { status: if has_failed { status::ERROR } else { 0 }, ..self }
-    }
-
-    pub(crate) fn failed(self) -> Self {
-        self.failed_if(true)
-    }
-
-    pub(crate) fn message(self, message: &str) -> Self {
-        SpanDraft { message: message.to_owned(), ..self }
-    }
-
-    /// Moves it into the trace of `parent`, to start with that.
-    pub(crate) fn below(self, parent: &SpanDraft) -> Self {
-        SpanDraft { trace_id: parent.trace_id, parent: parent.id, start: parent.start, ..self }
-    }
-
-    pub(crate) fn throws(self, class: &str, message: &str, stack: &str) -> Self {
-        SpanDraft { exception: Some([class, message, stack].map(str::to_owned)), ..self.failed() }
-    }
-
-    /// The sender has kept one in so many traces: 1, 4 or 16.
-    pub(crate) fn weight(self, weight: u64) -> Self {
-        let states = BTreeMap::from([(1, ""), (4, "ot=th:c"), (16, "ot=th:f")]);
-        SpanDraft { trace_state: states[&weight], ..self }
-    }
-
-    pub(crate) fn with(mut self, key: &str, value: impl Into<Value>) -> Self {
-        self.attributes.push((key.to_owned(), value.into()));
-        self
-    }
-
-    pub(crate) fn resource(mut self, key: &str, value: impl Into<Value>) -> Self {
-        self.resource.push((key.to_owned(), value.into()));
-        self
-    }
-
-    fn write(&self, out: &mut SpanWriter) {
-        out.trace_state(self.trace_state).parent(self.parent).name(&self.name).kind(self.kind);
-        out.times(self.start, self.start + self.nanos).attributes(&self.attributes);
-        if let Some(values) = &self.exception {
-            let keys = ["exception.type", "exception.message", "exception.stacktrace"];
-            out.event(self.start, "exception", keys.into_iter().zip(values));
-        }
-        if let Some((trace_id, span_id)) = self.link {
-            out.link(trace_id, span_id, NO_ATTRIBUTES);
-        }
-        out.status(self.status, &self.message);
-    }
-}
-
-/// A request in which spans share their resources.
-fn encode(spans: &[SpanDraft]) -> Vec<u8> {
-    let mut lists: BTreeMap<_, SpanList> = BTreeMap::new();
-    for span in spans {
-        let list = lists.entry((encode_resource(&span.resource), span.library)).or_default();
-        list.push(span.trace_id, span.id, |out| span.write(out));
-    }
-    let mut request = Vec::new();
-    for ((resource, library), list) in lists {
-        put_resource_spans(&mut request, &resource, [(encode_scope(library, ""), list)], "");
-    }
-    request
-}
 
 /// A cluster with one shard. Spans are appended before the next request.
 pub(crate) struct Traffic {
@@ -185,9 +67,8 @@ impl Traffic {
 
     /// A child that starts with its parent.
     pub(crate) fn child(&self, parent: &SpanDraft, service: &str) -> SpanDraft {
-        let (trace_id, id, start) = (parent.trace_id, self.random().to_be_bytes(), parent.start);
-        let span = SpanDraft { trace_id, id, start, parent: parent.id, ..SpanDraft::default() };
-        span.name("op").kind(kind::SERVER).ms(1).resource("service.name", service)
+        let span = SpanDraft { id: self.random().to_be_bytes(), ..SpanDraft::default() };
+        span.below(parent).service(service).name("op").kind(kind::SERVER).ms(1)
     }
 
     pub(crate) fn add(&self, span: SpanDraft) -> SpanDraft {
@@ -212,29 +93,27 @@ impl Traffic {
         self.cluster.shards[0].flush().await;
     }
 
-    pub(crate) async fn request(
-        &self,
-        method: Method,
-        path: &str,
-        parameters: Parameters<'_>,
-        body: String,
-    ) -> TestResponse {
+    async fn send(&self, mut request: Builder, body: Body) -> TestResponse {
         self.append(&self.pending.take());
-        let pairs = parameters.iter().map(|(name, value)| {
-            format!("{name}={}", utf8_percent_encode(&value.to_string(), NON_ALPHANUMERIC))
-        });
-        let uri = format!("{path}?{}", Vec::from_iter(pairs).join("&"));
-        let mut request = Request::builder().method(method).uri(uri);
         if let Some(tenant) = self.tenant.get() {
             request = request.header("x-scope-orgid", tenant);
         }
-        self.cluster.send(request.body(Body::from(body)).unwrap()).await
+        self.cluster.send(request.body(body).unwrap()).await
+    }
+
+    pub(crate) async fn put_slo(&self, name: &str, slo: &Value) {
+        let request = Request::put(format!("/api/slos/{name}"));
+        let response = self.send(request, slo.to_string().into()).await;
+        assert_eq!(response.status, StatusCode::OK, "{}", response.text());
+    }
+
+    pub(crate) async fn try_get(&self, path: &str, parameters: Parameters<'_>) -> TestResponse {
+        self.send(Request::get(format!("{path}?{}", query_string(parameters))), Body::empty()).await
     }
 
     /// The response, which has to be complete.
     pub(crate) async fn get(&self, path: &str, parameters: Parameters<'_>) -> Value {
-        let response = self.request(Method::GET, path, parameters, String::new()).await;
-        let found = response.complete_json();
+        let found = self.try_get(path, parameters).await.complete_json();
         assert_ne!(found["status"], "PARTIAL", "{found}");
         found
     }
@@ -248,7 +127,7 @@ impl Traffic {
     }
 
     pub(crate) async fn assert_refused(&self, path: &str, parameters: Parameters<'_>, cause: &str) {
-        let response = self.request(Method::GET, path, parameters, String::new()).await;
+        let response = self.try_get(path, parameters).await;
         assert_eq!(response.status, StatusCode::BAD_REQUEST, "{cause}: {}", response.text());
         assert!(response.text().contains(cause), "{cause}: {}", response.text());
     }

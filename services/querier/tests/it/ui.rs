@@ -12,9 +12,7 @@ use crate::spans::{SECOND, child, root};
 fn chain(cluster: &TestCluster, trace: u64, at: u64) {
     let top = root(trace, at);
     let middle = child(&top, 2);
-    let mut last = child(&top, 3);
-    last.parent = middle.id;
-    last.status = 2;
+    let last = child(&middle, 3).failed();
     cluster.append(0, &[last, top, middle]);
 }
 
@@ -90,10 +88,7 @@ async fn diff(cluster: &TestCluster, method: &str, body: Value) -> (u16, String)
 async fn a_difference_names_what_was_added_removed_and_changed() {
     let cluster = TestCluster::new(1);
     chain(&cluster, 1, 60);
-    let mut slow = root(2, 120);
-    slow.name = "GET /1".to_owned();
-    slow.end += 5 * SECOND;
-    cluster.append(0, &[slow]);
+    cluster.append(0, &[root(2, 120).name("GET /1").nanos(6 * SECOND)]);
     let diff_request = |base: &str, compare: &str| json!({ "base": { "traceId": base }, "compare": { "traceId": compare } });
     let (status, text) = diff(&cluster, "POST", diff_request("1", "2")).await;
     assert_eq!(status, 200, "{text}");

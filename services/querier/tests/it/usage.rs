@@ -5,7 +5,9 @@ use std::collections::BTreeSet;
 use clew_model::otlp::view::kind;
 use serde_json::Value;
 
-use crate::traffic::{END, MILLI, Parameters, SpanDraft, Traffic, items, row, rows, text};
+use crate::cluster::Parameters;
+use crate::spans::{MILLI, SpanDraft};
+use crate::traffic::{END, Traffic, items, row, rows, text};
 
 const SECRETS: [&str; 3] =
     ["hunter2-Xq7", "eyJhbGciOiJIUzI1NiJ9.eyJzdWIiOiIxIn0.c2lnbmF0dXJl", "s3cr3t-pw"];

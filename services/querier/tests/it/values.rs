@@ -1,13 +1,14 @@
 //! Unusual attribute values: how they are matched and shown, which must be the same for heads and
 //! blocks.
 
-use serde_json::{Value as Json, json};
+use clew_model::otlp::AnyValueView::{self, Array, Bytes, Double, Int};
+use serde_json::{Value, json};
 
 use crate::cluster::TestCluster;
-use crate::spans::{Attributes, SECOND, TestSpan, Value, root};
+use crate::spans::{SpanDraft, root, span_id};
 
 /// Two clusters with these spans: one in a head, and one in a block.
-async fn head_and_block_clusters(spans: &[TestSpan]) -> [TestCluster; 2] {
+async fn head_and_block_clusters(spans: &[SpanDraft]) -> [TestCluster; 2] {
     let place = async |flushed| {
         let cluster = TestCluster::new(1);
         cluster.append(0, spans);
@@ -19,28 +20,28 @@ async fn head_and_block_clusters(spans: &[TestSpan]) -> [TestCluster; 2] {
     [place(false).await, place(true).await]
 }
 
-fn with(trace: u64, attributes: Attributes) -> TestSpan {
-    TestSpan { attributes, ..root(trace, trace * 60) }
+/// A root span with just one attribute.
+fn with(trace: u64, key: &'static str, value: AnyValueView<'static>) -> SpanDraft {
+    SpanDraft { otlp_attributes: vec![(key, value)], ..root(trace, trace * 60) }
+        .without_attributes()
 }
 
 /// The attributes of the first span of the first trace in a search response.
-fn first_span_attributes(response: &Json) -> Json {
+fn first_span_attributes(response: &Value) -> Value {
     response["traces"][0]["spanSets"][0]["spans"][0]["attributes"].clone()
 }
 
-fn tag_values(response: &Json) -> Vec<(String, String)> {
-    let text = |value: &Json| value.as_str().unwrap().to_owned();
+fn tag_values(response: &Value) -> Vec<(String, String)> {
+    let text = |value: &Value| value.as_str().unwrap().to_owned();
     let values = response["tagValues"].as_array().unwrap().iter();
     values.map(|value| (text(&value["type"]), text(&value["value"]))).collect()
 }
 
 #[tokio::test]
 async fn numbers_past_the_exact_doubles_are_ordered_exactly() {
-    let int = |trace, number| with(trace, vec![("a", Value::Int(number))]);
-    let double = with(2, vec![("a", Value::Double(1e18))]);
-    for cluster in
-        head_and_block_clusters(&[int(1, 9_007_199_254_740_991), double, int(3, i64::MIN)]).await
-    {
+    let spans = [(1, Int(9_007_199_254_740_991)), (2, Double(1e18)), (3, Int(i64::MIN))];
+    let spans = spans.map(|(trace, number)| with(trace, "a", number));
+    for cluster in head_and_block_clusters(&spans).await {
         for (filter, ids) in [
             ("span.a > 9007199254740993", vec!["2"]),
             ("span.a >= 9007199254740992", vec!["2"]),
@@ -66,18 +67,17 @@ async fn numbers_past_the_exact_doubles_are_ordered_exactly() {
 #[tokio::test]
 async fn every_suggested_number_finds_its_span() {
     let numbers = [
-        Value::Double(9_223_372_036_854_775_808.0),
-        Value::Double(-1e300),
-        Value::Double(5e-324),
-        Value::Double(1_234_567.0),
-        Value::Double(0.25),
-        Value::Double(f64::NAN),
-        Value::Double(f64::INFINITY),
-        Value::Double(f64::NEG_INFINITY),
-        Value::Int(i64::MIN),
+        Double(9_223_372_036_854_775_808.0),
+        Double(-1e300),
+        Double(5e-324),
+        Double(1_234_567.0),
+        Double(0.25),
+        Double(f64::NAN),
+        Double(f64::INFINITY),
+        Double(f64::NEG_INFINITY),
+        Int(i64::MIN),
     ];
-    let spans: Vec<TestSpan> =
-        (1..).zip(&numbers).map(|(n, number)| with(n, vec![("a", number.clone())])).collect();
+    let spans = Vec::from_iter((1..).zip(numbers).map(|(trace, number)| with(trace, "a", number)));
     for cluster in head_and_block_clusters(&spans).await {
         let values = tag_values(&cluster.get("/api/v2/search/tag/span.a/values").await.json());
         let texts: Vec<&str> = values.iter().map(|(_, value)| value.as_str()).collect();
@@ -101,8 +101,7 @@ async fn every_suggested_number_finds_its_span() {
 
 #[tokio::test]
 async fn durations_and_zeros_are_spelt_as_by_tempo() {
-    let span = TestSpan { events: vec![vec![]], ..with(1, vec![("z", Value::Double(-0.0))]) };
-    let span = TestSpan { end: span.start + 2_345_678, ..span };
+    let span = SpanDraft { events: vec![vec![]], nanos: 2_345_678, ..with(1, "z", Double(-0.0)) };
     for cluster in head_and_block_clusters(&[span]).await {
         let found =
             cluster.search("{ event:timeSinceStart > 1ms } | by(duration)", "").await.json();
@@ -121,9 +120,9 @@ async fn durations_and_zeros_are_spelt_as_by_tempo() {
 
 #[tokio::test]
 async fn the_event_that_matched_is_shown() {
-    let event = |a, b| vec![("a", Value::Text(a)), ("b", Value::Text(b))];
-    let events = vec![event("e1", "b1"), event("e2", "b2"), vec![("b", Value::Text("b3"))]];
-    let span = TestSpan { events, ..root(1, 60) };
+    let event = |a, b| vec![("a", a), ("b", b)];
+    let events = vec![event("e1", "b1"), event("e2", "b2"), vec![("b", "b3")]];
+    let span = SpanDraft { events, ..root(1, 60) };
     for cluster in head_and_block_clusters(&[span]).await {
         for (query, a, b) in [
             (r#"{ event.a = "e2" } | select(event.b)"#, "e2", "b2"),
@@ -148,12 +147,8 @@ async fn the_event_that_matched_is_shown() {
 
 #[tokio::test]
 async fn attributes_absent_on_a_span_fall_back_to_its_resource() {
-    let span = |trace, own| TestSpan {
-        resource: vec![("a", Value::Text("r"))],
-        ..with(trace, vec![("a", own)])
-    };
-    let spans =
-        [span(1, Value::Array(&[])), span(2, Value::Bytes(b"r")), span(3, Value::Text("s"))];
+    let spans = [(1, Array(&[])), (2, Bytes(b"r")), (3, AnyValueView::String("s"))];
+    let spans = spans.map(|(trace, own)| with(trace, "a", own).resource("a", "r"));
     for cluster in head_and_block_clusters(&spans).await {
         for (filter, ids) in [
             (r#".a = "r""#, vec!["2", "1"]),
@@ -179,15 +174,9 @@ async fn attributes_absent_on_a_span_fall_back_to_its_resource() {
 
 #[tokio::test]
 async fn values_in_a_range_do_not_depend_on_where_the_spans_lie() {
-    let at = |id, at: u64, n| TestSpan {
-        id,
-        start: at * SECOND,
-        end: (at + 1) * SECOND,
-        attributes: vec![("n", Value::Int(n))],
-        name: "A".to_owned(),
-        ..root(1, 0)
-    };
-    let spans = [at(1, 100, 1), at(2, 1_000, 2), at(3, 3_000, 3)];
+    let spans = [(1, 100), (2, 1_000), (3, 3_000)].map(|(n, at)| {
+        SpanDraft { id: span_id(0, n), ..root(1, at) }.name("A").without_attributes().with("n", n)
+    });
     for pieces in [vec![&spans[..]], vec![&spans[..1], &spans[1..2], &spans[2..]]] {
         for flushed in [false, true] {
             let cluster = TestCluster::new(1);
