@@ -16,13 +16,12 @@ use std::sync::Arc;
 use axum::Router;
 use axum::extract::{Request, State};
 use axum::middleware::from_fn_with_state;
-use axum::response::{IntoResponse, Response};
+use axum::response::Response;
 use axum::routing::{get, post};
 use clew_coordinator::PartialResult;
 use clew_jaeger::NO_SERVICE_NAME;
 use clew_model::TraceId;
 use http::{HeaderMap, HeaderValue, StatusCode, Uri, header};
-use serde_json::Value;
 
 use self::monitor::MonitorMetric;
 use self::params::JaegerParams;
@@ -208,12 +207,9 @@ fn unknown_path() -> ApiError {
 
 /// An error in the format of the API that `path` belongs to.
 fn error_response(path: &str, error: ApiError) -> Response {
-    let body: Value = match path.starts_with("/api/v3/") {
+    let body = match path.starts_with("/api/v3/") {
         true => v3::error_body(&error),
         false => v1::error_body(&error),
     };
-    let mut response = ApiError { message: body.to_string(), ..error }.into_response();
-    let content_type = HeaderValue::from_static("application/json");
-    response.headers_mut().insert(header::CONTENT_TYPE, content_type);
-    response
+    error.into_json_response(&body)
 }

@@ -20,7 +20,6 @@ use clew_promql::{
 };
 use clew_rollup::RollupSelection;
 use clew_runtime::memory_budget::{self, MemoryReservation};
-use serde::Serialize;
 use serde_json::json;
 
 use self::request::PrometheusRequest;
@@ -218,17 +217,10 @@ async fn compile_selectors(
 
 /// Descriptions of all metrics.
 fn metadata(request: &PrometheusRequest) -> Result<serde_json::Value, ApiError> {
-    #[derive(Serialize)]
-    struct MetadataEntry {
-        r#type: &'static str,
-        help: &'static str,
-        unit: &'static str,
-    }
     let wanted = request.parameters.get("metric");
     let known = METADATA.iter().filter(|metric| wanted.is_none_or(|name| name == metric.name));
     let entry = |metric: &clew_promql::MetricMetadata| {
-        let entry = MetadataEntry { r#type: metric.kind, help: metric.help, unit: "" };
-        (metric.name.to_owned(), json!([entry]))
+        (metric.name.to_owned(), json!([{"type": metric.kind, "help": metric.help, "unit": ""}]))
     };
     Ok(known.take(request.limit()?.unwrap_or(usize::MAX)).map(entry).collect())
 }

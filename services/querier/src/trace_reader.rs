@@ -4,6 +4,7 @@
 pub(crate) mod conditions;
 pub(crate) mod services;
 
+use std::io::{self, Write as _};
 use std::time::Duration;
 
 use axum::response::Response;
@@ -12,6 +13,7 @@ use clew_coordinator::request::{SearchRequest, TagValuesQuery};
 use clew_coordinator::{
     MissingSources, PartialResult, QueryConfig, SearchProgress, TraceLookupResult,
 };
+use clew_engine::traces_bytes;
 use clew_model::{TenantId, TimeRange, Trace, TraceId, UnixNanos};
 use clew_proto::tempopb::TraceSearchMetadata;
 use clew_runtime::memory_budget::MemoryReservation;
@@ -23,6 +25,7 @@ use crate::http::error::ApiError;
 use crate::http::partial::{PartialMark, PartialResponsePolicy, SEARCH_TIMEOUT, TRACE_TOO_LARGE};
 use crate::http::query::QueryOutcome;
 use crate::http::query_string::saturating_nanos;
+use crate::http::reserved_body::ResponseBuffer;
 use crate::http::tenant::request_tenants;
 use crate::state::QuerierState;
 use crate::tempo::handlers::size_problem;
@@ -76,6 +79,11 @@ pub(crate) struct TraceLocation {
     range: Option<TimeRange>,
 }
 
+/// The size of these traces as OTLP.
+pub(crate) fn fetched_bytes(traces: &[FetchedTrace]) -> u64 {
+    traces.iter().map(|fetched| traces_bytes(std::slice::from_ref(&fetched.trace))).sum()
+}
+
 impl<'a> TraceReader<'a> {
     pub(crate) fn new(
         api: &'a QuerierState,
@@ -99,6 +107,25 @@ impl<'a> TraceReader<'a> {
             // That leaves it to the client, which may be Grafana.
             PartialMark::Shown => response,
         }
+    }
+
+    /// The traces with commas between them, in a format that is about `growth` times larger.
+    pub(crate) async fn encode_traces(
+        &self,
+        traces: Vec<FetchedTrace>,
+        growth: u64,
+        [open, close]: [&'static str; 2],
+        write_trace: fn(&Trace, &mut ResponseBuffer) -> io::Result<()>,
+    ) -> Result<Response, ApiError> {
+        let response = self.api.encode_json(growth * fetched_bytes(&traces), move |out| {
+            out.write_all(open.as_bytes())?;
+            for (at, fetched) in traces.iter().enumerate() {
+                out.write_all(if at == 0 { b"" } else { b"," })?;
+                write_trace(&fetched.trace, out)?;
+            }
+            out.write_all(close.as_bytes())
+        });
+        response.await
     }
 
     /// The range of a search that names no start: `lookback` before `end`, or as much as the limit

@@ -3,7 +3,6 @@
 mod dependencies;
 mod search;
 
-use std::io::Write as _;
 use std::sync::Arc;
 
 use axum::Router;
@@ -12,7 +11,6 @@ use axum::response::Response;
 use axum::routing::{MethodRouter, get};
 use clew_coordinator::request::TagNamesQuery;
 use clew_coordinator::{MissingSources, PartialResult};
-use clew_engine::traces_bytes;
 use clew_model::TraceId;
 use clew_traceql::{AttributeScope, FieldExpr, FieldRef};
 use clew_zipkin::{keys, write_trace_json};
@@ -143,7 +141,7 @@ async fn get_trace(
                 None => ApiError::new(StatusCode::NOT_FOUND, format!("{id} not found")),
             });
         };
-        let response = encode_traces(&reader, value, "", "").await?;
+        let response = reader.encode_traces(value, JSON_GROWTH, ["", ""], write_trace_json).await?;
         Ok(with_weight_header(reader.finish(response, &missing), weight))
     };
     run_limited(&api, "zipkin_trace", &headers, query).await
@@ -234,26 +232,7 @@ async fn traces_response(
     reader: &TraceReader<'_>,
     found: PartialResult<Vec<FetchedTrace>>,
 ) -> Result<Response, ApiError> {
-    let response = encode_traces(reader, found.value, "[", "]").await?;
+    let response =
+        reader.encode_traces(found.value, JSON_GROWTH, ["[", "]"], write_trace_json).await?;
     Ok(reader.finish(response, &found.missing))
-}
-
-/// The traces with commas between them.
-async fn encode_traces(
-    reader: &TraceReader<'_>,
-    traces: Vec<FetchedTrace>,
-    open: &'static str,
-    close: &'static str,
-) -> Result<Response, ApiError> {
-    let bytes: u64 =
-        traces.iter().map(|found| traces_bytes(std::slice::from_ref(&found.trace))).sum();
-    let response = reader.api.encode_json(JSON_GROWTH * bytes, move |out| {
-        out.write_all(open.as_bytes())?;
-        for (at, found) in traces.iter().enumerate() {
-            out.write_all(if at == 0 { b"" } else { b"," })?;
-            write_trace_json(&found.trace, out)?;
-        }
-        out.write_all(close.as_bytes())
-    });
-    response.await
 }

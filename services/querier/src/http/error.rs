@@ -7,6 +7,7 @@ use clew_api::params::{ParamError, TenantsError};
 use clew_coordinator::{TenantLimit, is_evaluation_error};
 use clew_model::{ErrorKind, TenantError};
 use clew_runtime::error::http_status;
+use clew_runtime::units::HumanDuration;
 use clew_runtime::{ServiceError, memory_budget};
 use http::{HeaderValue, StatusCode, header};
 
@@ -50,6 +51,21 @@ impl ApiError {
     pub(crate) fn unavailable(message: impl Into<String>) -> ApiError {
         let error = ApiError::new(StatusCode::SERVICE_UNAVAILABLE, message);
         ApiError { retry_after: Some(RETRY_AFTER_DEFAULT), ..error }
+    }
+
+    /// For a query that reads the rollups of a longer time than its tenant may.
+    pub(crate) fn range_too_long(length: HumanDuration, longest: HumanDuration) -> ApiError {
+        let limit = TenantLimit::MetricsRange;
+        let message = format!(
+            "the query reads {length}, but the limit is {longest} ({limit}); use a shorter range"
+        );
+        ApiError::bad_request(message).with_limit(limit)
+    }
+
+    /// For the APIs whose errors are JSON.
+    pub(crate) fn into_json_response(self, body: &serde_json::Value) -> Response {
+        let content_type = [(header::CONTENT_TYPE, "application/json")];
+        (content_type, ApiError { message: body.to_string(), ..self }).into_response()
     }
 }
 

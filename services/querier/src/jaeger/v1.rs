@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use axum::response::Response;
 use clew_coordinator::{MissingSources, PartialResult};
-use clew_engine::traces_bytes;
 use clew_jaeger::{JaegerTrace, format_trace_id};
 use clew_model::time::parse_duration;
 use clew_model::{TimeRange, TraceId, UnixNanos};
@@ -21,7 +20,7 @@ use super::{find_trace, shown_service, stored_service};
 use crate::http::error::ApiError;
 use crate::http::query::QueryOutcome;
 use crate::http::response::{encoding_error, json, with_weight_header};
-use crate::trace_reader::{FetchedTrace, TraceReader, TraceSearch};
+use crate::trace_reader::{FetchedTrace, TraceReader, TraceSearch, fetched_bytes};
 
 pub(super) const TRACE_NOT_FOUND: &str = "trace not found";
 
@@ -160,9 +159,8 @@ pub(super) async fn trace(
     let PartialResult { value, missing } = find_trace(reader, id).await?;
     let weight = value.weight;
     let found = PartialResult { value: vec![value], missing };
-    let PartialResult { value, missing } =
-        respond_with_traces(reader, parameters, found, Vec::new()).await?;
-    Ok(PartialResult { value: with_weight_header(value, weight), missing })
+    let response = respond_with_traces(reader, parameters, found, Vec::new()).await?;
+    Ok(PartialResult { value: with_weight_header(response.value, weight), ..response })
 }
 
 /// `GET /api/dependencies`
@@ -270,8 +268,7 @@ async fn respond_with_traces(
     PartialResult { value, missing }: PartialResult<Vec<FetchedTrace>>,
     errors: Vec<Value>,
 ) -> QueryOutcome<Response> {
-    let bytes: u64 =
-        value.iter().map(|fetched| traces_bytes(std::slice::from_ref(&fetched.trace))).sum();
+    let bytes = fetched_bytes(&value);
     let traces: Vec<_> = value.into_iter().map(LazyJaegerTrace).collect();
     let (envelope, is_pretty) =
         (JaegerEnvelope::new(traces, 0, errors, &missing), parameters.is_pretty());

@@ -2,11 +2,9 @@
 //! so a failure to read something fails the request.
 
 use std::collections::{BTreeSet, HashSet};
-use std::io::Write as _;
 
 use axum::response::Response;
 use clew_coordinator::{MissingSources, PartialResult};
-use clew_engine::traces_bytes;
 use clew_model::otlp::{IdStyle, SpanView, stream_resource_spans_json};
 use clew_model::{TimeRange, TraceId};
 use clew_runtime::{ServiceError, memory_budget};
@@ -143,16 +141,10 @@ async fn encode_traces(
     reader: &TraceReader<'_>,
     traces: Vec<FetchedTrace>,
 ) -> Result<Response, ApiError> {
-    let bytes: u64 =
-        traces.iter().map(|fetched| traces_bytes(std::slice::from_ref(&fetched.trace))).sum();
-    let response = reader.api.encode_json(JSON_GROWTH * bytes, move |out| {
-        out.write_all(b"{\"result\":{\"resourceSpans\":[")?;
-        for (at, fetched) in traces.iter().enumerate() {
-            out.write_all(if at == 0 { b"" } else { b"," })?;
-            // Grafana's decoder refuses the names of enums.
-            stream_resource_spans_json(&fetched.trace, IdStyle::HexWithEnumNumbers, out)?;
-        }
-        out.write_all(b"]}}")
+    let wrapper = [r#"{"result":{"resourceSpans":["#, "]}}"];
+    // Grafana's decoder refuses the names of enums.
+    let response = reader.encode_traces(traces, JSON_GROWTH, wrapper, |trace, out| {
+        stream_resource_spans_json(trace, IdStyle::HexWithEnumNumbers, out)
     });
     response.await
 }

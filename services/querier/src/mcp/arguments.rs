@@ -143,6 +143,10 @@ impl ToolArguments {
         }
     }
 
+    pub(super) fn service(&self) -> Option<String> {
+        self.text("service").map(str::to_owned)
+    }
+
     pub(super) fn query(&self) -> Option<String> {
         self.text("query").map(str::to_owned)
     }

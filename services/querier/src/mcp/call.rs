@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use clew_api::link::UiAddress;
-pub(crate) use clew_api::link::escape;
 use clew_api::search::TranslateQuery;
 use clew_coordinator::PartialResult;
 use clew_model::TenantId;

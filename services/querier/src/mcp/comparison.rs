@@ -28,7 +28,7 @@ pub(super) async fn diagnose(call: &ToolCall) -> Result<ToolReport, ApiError> {
         slo: None,
         comparison: comparison(call)?,
         scope: call.arguments.scope(),
-        service: service(call),
+        service: call.arguments.service(),
         q: call.arguments.query(),
         about: call.arguments.text("about").and_then(parse_variant),
         quantile: None,
@@ -37,7 +37,7 @@ pub(super) async fn diagnose(call: &ToolCall) -> Result<ToolReport, ApiError> {
     let (mut found, incomplete) = call.query(query).await?;
     let causes = std::mem::take(&mut found.causes);
     let suggestion = found.suggestion.take();
-    let estimated = found.estimated.map(|_| clew_api::ESTIMATE_NOTE);
+    let estimated = found.estimated.map(|_| ESTIMATE_NOTE);
     let partial = PartialNotice::default();
     let fields = compact(&DiagnoseResponse { series: None, affected: None, partial, ..found });
     let sampled = call.arguments.query().map(|_| "With a query, all counts are those of a sample.");
@@ -76,7 +76,7 @@ pub(super) async fn list_error_groups(call: &ToolCall) -> Result<ToolReport, Api
     let (scope, offset) = (call.forward(&["service", "query"]), call.arguments.offset());
     let query = ErrorsQuery {
         comparison: comparison(call)?,
-        service: service(call),
+        service: call.arguments.service(),
         q: call.arguments.query(),
         scope: call.arguments.scope(),
         limit: Some(offset.saturating_add(GROUPS_PER_PAGE)),
@@ -100,7 +100,7 @@ pub(super) async fn list_error_groups(call: &ToolCall) -> Result<ToolReport, Api
         .with_list(list.with_total(Some(found.groups_total)).with_advice(NARROW))
         .with_notes(incomplete)
         .with_notes(sampled)
-        .with_notes(found.estimated.then_some(clew_api::ESTIMATE_NOTE))
+        .with_notes(found.estimated.then_some(ESTIMATE_NOTE))
         .with_notes(found.suggestion))
 }
 
@@ -134,7 +134,7 @@ pub(super) async fn list_changes(call: &ToolCall) -> Result<ToolReport, ApiError
     let query = ChangesQuery {
         comparison: comparison(call)?,
         scope: call.arguments.scope(),
-        service: service(call),
+        service: call.arguments.service(),
         ..ChangesQuery::default()
     };
     let (is_overview, offset) = (query.service.is_none(), call.arguments.offset());
@@ -179,7 +179,7 @@ pub(super) async fn show_operation_tree(call: &ToolCall) -> Result<ToolReport, A
     let query = OperationTreeQuery {
         comparison: comparison(call)?,
         scope: call.arguments.scope(),
-        service: service(call).unwrap_or_default(),
+        service: call.arguments.service().unwrap_or_default(),
         operation: call.arguments.text("operation").map(str::to_owned),
         slowest: Some(call.arguments.is_true("slowest")),
         compare: Some(call.arguments.is_true("compare")),
@@ -208,10 +208,6 @@ fn comparison(call: &ToolCall) -> Result<ComparisonQuery, ApiError> {
         baseline_start: call.arguments.time("baseline_start")?,
         baseline_end: call.arguments.time("baseline_end")?,
     })
-}
-
-fn service(call: &ToolCall) -> Option<String> {
-    call.arguments.text("service").map(str::to_owned)
 }
 
 pub(super) fn compact(object: &impl Serialize) -> Value {

@@ -25,7 +25,7 @@ async fn list(call: &ToolCall) -> Result<ToolReport, ApiError> {
     let query = IncidentsQuery {
         range: TimeRangeParams { start, end, since: None },
         scope: arguments.scope(),
-        service: arguments.text("service").map(str::to_owned),
+        service: arguments.service(),
         state: arguments.text("state").and_then(parse_variant),
         limit: Some(INCIDENTS_LIMIT.max),
         ..IncidentsQuery::default()

@@ -2,6 +2,7 @@
 
 use clew_analysis::TenantReader;
 use clew_analysis::services::{CallSummary, list_calls, suggest};
+use clew_api::link::escape;
 use clew_api::services::{
     Health, RequestHealth, ServiceGraphQuery, ServiceHealthQuery, TrafficFigures,
 };
@@ -11,7 +12,7 @@ use clew_coordinator::PartialResult;
 use clew_promql::connection_name;
 use serde_json::json;
 
-use super::call::{ToolCall, escape};
+use super::call::ToolCall;
 use super::report::{ReportList, ToolReport, round_number, without};
 use crate::http::error::ApiError;
 use crate::http::query::QueryHandler;

@@ -13,7 +13,7 @@ pub(super) async fn report_usage(call: &ToolCall) -> Result<ToolReport, ApiError
     let query = UsageQuery {
         range: window.range(),
         scope: call.arguments.scope(),
-        service: call.arguments.text("service").map(str::to_owned),
+        service: call.arguments.service(),
         ..UsageQuery::default()
     };
     let (found, note) = call.query(query).await?;

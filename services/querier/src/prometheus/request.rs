@@ -2,7 +2,7 @@
 
 use axum::extract::Request;
 use clew_api::params::{DEFAULT_LOOKBACK, TimeBounds};
-use clew_coordinator::{QueryConfig, TenantLimit};
+use clew_coordinator::QueryConfig;
 use clew_model::{TenantId, TimeRange, UnixNanos};
 use clew_promql::EvalGrid;
 use clew_rollup::RollupSelection;
@@ -138,11 +138,7 @@ impl PrometheusRequest {
         if longest.0.is_zero() || minutes * 60 <= longest.0.as_secs() + 60 {
             return Ok(());
         }
-        let (limit, length) = (TenantLimit::MetricsRange, HumanDuration::seconds(minutes * 60));
-        let message = format!(
-            "the query reads {length}, but the limit is {longest} ({limit}); use a shorter range"
-        );
-        Err(ApiError::bad_request(message).with_limit(limit))
+        Err(ApiError::range_too_long(HumanDuration::seconds(minutes * 60), longest))
     }
 
     /// The selectors of a request for a list.

@@ -1,15 +1,15 @@
 //! Encodes responses and errors as in the Prometheus API.
 
-use axum::response::{IntoResponse, Response};
+use axum::response::Response;
 use clew_coordinator::MissingSources;
 use clew_promql::{EvalGrid, Labels, PromqlValue, SeriesRow, format_value};
 use clew_runtime::memory_budget::{self, MemoryReservation};
 use http::StatusCode;
-use serde::ser::SerializeSeq;
 use serde::{Serialize, Serializer};
+use serde_json::json;
 
 use crate::http::error::ApiError;
-use crate::http::response::{serialize_json, with_partial_header};
+use crate::http::response::with_partial_header;
 use crate::state::QuerierState;
 
 /// Approximate size of a value with its time as JSON.
@@ -33,12 +33,11 @@ pub(super) enum ResponseData {
 impl PrometheusResponse {
     /// A response that is always complete.
     pub(super) fn complete(data: serde_json::Value) -> PrometheusResponse {
-        let (missing, reservation) = (MissingSources::default(), memory_budget::new_reservation());
         PrometheusResponse {
             data: ResponseData::Json(data),
-            missing,
+            missing: MissingSources::default(),
             warnings: Vec::new(),
-            reservation,
+            reservation: memory_budget::new_reservation(),
         }
     }
 
@@ -93,28 +92,13 @@ pub(super) fn error_response(error: ApiError) -> Response {
         status if status.is_client_error() => "bad_data",
         _ => "internal",
     };
-    #[derive(Serialize)]
-    #[serde(rename_all = "camelCase")]
-    struct ErrorJson<'a> {
-        status: &'static str,
-        error_type: &'static str,
-        error: &'a str,
-    }
-    let body =
-        serialize_json(&ErrorJson { status: "error", error_type: kind, error: &error.message });
+    let body = json!({"status": "error", "errorType": kind, "error": error.message});
     // Prometheus uses this status for all queries that take too long.
     let status = match error.status {
         StatusCode::GATEWAY_TIMEOUT => StatusCode::SERVICE_UNAVAILABLE,
         status => status,
     };
-    let mut response = error.into_response();
-    if let Ok(body) = body {
-        let (parts, body) = body.into_parts();
-        response.headers_mut().extend(parts.headers);
-        *response.body_mut() = body;
-    }
-    *response.status_mut() = status;
-    response
+    ApiError { status, ..error }.into_json_response(&body)
 }
 
 /// A time in milliseconds, which is written in seconds.
@@ -155,13 +139,10 @@ struct SamplesJson<'a>(&'a EvalGrid, &'a [Option<f64>]);
 
 impl Serialize for SamplesJson<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let mut list = serializer.serialize_seq(None)?;
-        for (time, value) in self.0.times().zip(self.1) {
-            if let Some(value) = value {
-                list.serialize_element(&(TimestampJson(time), format_sample(*value)))?;
-            }
-        }
-        list.end()
+        let sample = |(time, value): (i64, &Option<f64>)| {
+            Some((TimestampJson(time), format_sample((*value)?)))
+        };
+        serializer.collect_seq(self.0.times().zip(self.1).filter_map(sample))
     }
 }
 
@@ -233,8 +214,6 @@ impl Serialize for ResponseData {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
 
     #[test]

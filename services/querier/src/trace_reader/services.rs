@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 
-use clew_coordinator::{MissingSources, PartialResult, TenantLimit};
+use clew_coordinator::{MissingSources, PartialResult};
 use clew_model::TimeRange;
 use clew_model::otlp::round_count;
 use clew_rollup::{
@@ -168,11 +168,7 @@ impl TraceReader<'_> {
     pub(crate) fn checked_minutes(&self, range: TimeRange) -> Result<Range<Minute>, ApiError> {
         let (longest, length) = (self.limits.metrics_range_max, range.end.since(range.start));
         if !longest.0.is_zero() && length > longest.0 {
-            let (limit, length) = (TenantLimit::MetricsRange, HumanDuration(length));
-            let message = format!(
-                "the query reads {length}, but the limit is {longest} ({limit}); use a shorter range"
-            );
-            return Err(ApiError::bad_request(message).with_limit(limit));
+            return Err(ApiError::range_too_long(HumanDuration(length), longest));
         }
         Ok(to_minute(range.start.0.saturating_add(1))..to_minute(range.end.0).saturating_add(1))
     }
