@@ -209,7 +209,7 @@ pub enum TrafficLoss {
 }
 
 /// The requests that a figure is limited to.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct EndpointName {
     pub service: Arc<str>,
     /// `*` may stand for IDs.

@@ -50,7 +50,7 @@ pub struct SampledPeriod {
     pub policy: Option<Arc<TailSamplingPolicy>>,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
 struct OperationKey {
     service: Arc<str>,
     operation: Arc<str>,
@@ -68,7 +68,7 @@ struct OperationSums {
     offset_nanos: f64,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct TreeNode {
     key: OperationKey,
     depth: usize,
@@ -92,7 +92,7 @@ impl OperationTree {
     pub fn new(endpoint: EndpointSelector) -> OperationTree {
         let (service, operation) = (Arc::clone(&endpoint.service), Arc::clone(&endpoint.operation));
         let key = OperationKey { service, operation, callee: None };
-        let root = TreeNode { key, depth: 0, children: BTreeMap::new(), sums: Default::default() };
+        let root = TreeNode { key, ..TreeNode::default() };
         OperationTree { endpoint, nodes: vec![root], samples: [0; 2], is_truncated: false }
     }
 
@@ -161,12 +161,7 @@ impl OperationTree {
             return None;
         }
         self.nodes[parent].children.insert(key.clone(), node);
-        self.nodes.push(TreeNode {
-            key,
-            depth,
-            children: BTreeMap::new(),
-            sums: Default::default(),
-        });
+        self.nodes.push(TreeNode { key, depth, ..TreeNode::default() });
         Some(node)
     }
 
@@ -236,7 +231,7 @@ fn estimate_weight(tree: &SpanTree<'_>, policy: &TailSamplingPolicy) -> f64 {
 
 fn key_of(tree: &SpanTree<'_>, at: usize) -> OperationKey {
     let span = &tree.spans[at];
-    let callee = span.is_call().then(|| tree.call_target(at).0);
+    let callee = span.is_call.then(|| tree.call_target(at).0);
     OperationKey {
         service: Arc::clone(&span.identity.name),
         operation: without_ids(span.name()).into(),

@@ -199,6 +199,17 @@ impl<S: WatchSource> WatchStep<'_, S> {
         self.incidents.iter().flat_map(|update| &update.incident.faults)
     }
 
+    /// Runs CPU-heavy work on the recent sums. If that fails, they have to be read again.
+    async fn compute_on_sums<T: Send + 'static>(
+        &mut self,
+        work: impl FnOnce(&mut RecentSums) -> T + Send + 'static,
+    ) -> Result<T, S::Error> {
+        let mut sums = self.watcher.sums.take();
+        let (result, sums) = self.source.compute(move || (work(&mut sums), sums)).await?;
+        self.watcher.sums = sums;
+        Ok(result)
+    }
+
     /// How a new fault would probably be triaged: `None` if it would be muted.
     fn expected_severity(&self, fault: &TrackedFault, is_harmful: bool) -> Option<AlertSeverity> {
         let may_page = is_harmful && self.policy.may_page(&fault.environment);

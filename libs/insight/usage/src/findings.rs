@@ -227,18 +227,12 @@ fn span_faults(
     for (libraries, count) in
         sample.repeated_spans.iter().filter(|(_, of)| of.faulty >= REPEATS_MIN)
     {
-        add(
-            TracedTwice,
-            *count,
-            &format!("The same calls are traced twice, by {}.", printable(libraries)),
-        );
+        let summary = format!("The same calls are traced twice, by {}.", printable(libraries));
+        add(TracedTwice, *count, &summary);
     }
     for (pattern, operation) in sample.operations.iter().filter(|(_, it)| it.has_ids()) {
-        add(
-            IdsInNames,
-            operation.spans,
-            &format!("Span names contain IDs: {}", printable(pattern)),
-        );
+        let summary = format!("Span names contain IDs: {}", printable(pattern));
+        add(IdsInNames, operation.spans, &summary);
     }
     if sums.operations.contains_key(OVERFLOW_NAME) {
         add(IdsInNames, sample.spans, "It has more span names than metrics keep.");

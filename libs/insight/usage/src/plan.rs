@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
 
+use clew_model::otlp::round_count;
 use clew_model::semconv::ErrorRole;
 use clew_model::trace::SPAN_ID_CONFLICT;
 use clew_redaction::is_secret_name;
@@ -12,7 +13,7 @@ use clew_traceql::conditions::{all_of, any_of};
 
 use crate::rules::{attribute_condition, operation_condition, service_condition};
 use crate::sample::UsageSample;
-use crate::totals::{ByteSeries, ServiceSums, UsageTotals, round};
+use crate::totals::{ByteSeries, ServiceSums, UsageTotals};
 
 const UNIFORM_TRACES: usize = 5_000;
 
@@ -244,7 +245,7 @@ fn latest_spans<'a>(
         // Its beginning, because the step may not be over.
         if *spans > spans_max {
             let length = (start_of(at + 1) - start_of(at)) as f64 * spans_max / spans;
-            return (start_of(at)..start_of(at) + round(length), spans_max);
+            return (start_of(at)..start_of(at) + round_count(length), spans_max);
         }
         later += spans;
         if later > spans_max {

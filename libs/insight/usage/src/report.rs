@@ -8,6 +8,7 @@ use clew_api::usage::{
     AttributeUsage, OperationUsage, ServiceUsage, SuggestedRule, UsageResponse, UsageVolume,
 };
 use clew_model::UnixNanos;
+use clew_model::otlp::round_count;
 use clew_model::time::format_rfc3339;
 use clew_redaction::find_secret;
 use clew_rollup::{MINUTE_NANOS, ServiceIdentity, ServiceScope, without_ids};
@@ -16,7 +17,7 @@ use clew_traceql::conditions::all_of;
 use crate::attributes::estimate_attributes;
 use crate::rules::{RuleWriter, operation_condition};
 use crate::sample::{OperationSample, UsageSample};
-use crate::totals::{ByteSeries, ServiceSums, UsageTotals, round};
+use crate::totals::{ByteSeries, ServiceSums, UsageTotals};
 
 const SENDERS_MAX: usize = 3;
 
@@ -55,9 +56,11 @@ impl UsageReport<'_> {
             start: time(minutes.start),
             end: time(minutes.end),
             step_seconds: step.saturating_mul(60),
-            spans: round(self.totals.spans()),
-            logs: round(services.values().map(|sums| sums.logs.count).sum()),
-            filtered_logs: round(services.values().map(|sums| sums.filtered_logs.count).sum()),
+            spans: round_count(self.totals.spans()),
+            logs: round_count(services.values().map(|sums| sums.logs.count).sum()),
+            filtered_logs: round_count(
+                services.values().map(|sums| sums.filtered_logs.count).sum(),
+            ),
             volume: self.volume(&self.totals.received(), is_exact, previous),
             services: self.services(),
             services_total: self.senders().count(),
@@ -83,18 +86,18 @@ impl UsageReport<'_> {
     }
 
     fn volume(&self, series: &ByteSeries, is_exact: bool, previous: Option<f64>) -> UsageVolume {
-        let steps = series.steps.iter().copied().map(round).chain(std::iter::repeat(0));
+        let steps = series.steps.iter().copied().map(round_count).chain(std::iter::repeat(0));
         UsageVolume {
-            bytes: round(series.bytes()),
+            bytes: round_count(series.bytes()),
             estimated: !is_exact,
             series: steps.take(self.totals.step_count()).collect(),
-            previous_bytes: previous.map(round),
+            previous_bytes: previous.map(round_count),
         }
     }
 
     fn largest<T>(&self, items: impl IntoIterator<Item = T>, bytes: impl Fn(&T) -> f64) -> Vec<T> {
         let mut items = Vec::from_iter(items);
-        items.sort_by_cached_key(|item| std::cmp::Reverse(round(bytes(item))));
+        items.sort_by_cached_key(|item| std::cmp::Reverse(round_count(bytes(item))));
         items.truncate(self.limit);
         items
     }
@@ -120,12 +123,12 @@ impl UsageReport<'_> {
             ServiceUsage {
                 service: printable(&service.name),
                 scope: labels(service),
-                spans: round(sums.spans.count),
-                logs: round(sums.logs.count),
-                filtered_logs: round(sums.filtered_logs.count),
+                spans: round_count(sums.spans.count),
+                logs: round_count(sums.logs.count),
+                filtered_logs: round_count(sums.filtered_logs.count),
                 volume: self.volume(&sums.received(), sums.is_exact(), self.previous().map(bytes)),
-                span_bytes: round(sums.spans.bytes()),
-                log_bytes: round(sums.logs.bytes()),
+                span_bytes: round_count(sums.spans.bytes()),
+                log_bytes: round_count(sums.logs.bytes()),
                 stored_bytes: None,
                 rule: self.sampling_rule(service, None),
             }
@@ -167,7 +170,7 @@ impl UsageReport<'_> {
                 service: printable(&service.name),
                 scope: labels(service),
                 operation: printable(name),
-                spans: round(series.count),
+                spans: round_count(series.count),
                 // Earlier releases only stored the mean size of many spans.
                 volume: self.volume(series, sums.envelopes.count >= sums.spans.count, previous),
                 rule: self.sampling_rule(service, Some(name)),
@@ -198,11 +201,11 @@ impl UsageReport<'_> {
             AttributeUsage {
                 scope: key.0.as_str().to_owned(),
                 key: printable(&key.1),
-                count: round(count),
+                count: round_count(count),
                 volume: self.volume(&estimate.series, false, previous),
                 services: senders.map(|(it, _)| labels(it).qualify(&printable(&it.name))).collect(),
                 rule: self.rules.and_then(|it| {
-                    it.shrink_attribute(&key.1, round(bytes / count), estimate.is_text)
+                    it.shrink_attribute(&key.1, round_count(bytes / count), estimate.is_text)
                 }),
             }
         }))

@@ -50,10 +50,6 @@ impl RuleWriter {
         suggest(["distributor", "redaction"], format!("{rule}{}", self.tenant_clause()), effect)
     }
 
-    fn drop_attribute(&self, key: &str) -> Option<SuggestedRule> {
-        Some(self.redact(&format!("drop {}", name_in_rule(key)?), "Removes the attribute"))
-    }
-
     /// `None` if nothing can be removed safely. Sampling is no way to shrink an attribute, because it
     /// removes whole traces.
     pub(crate) fn shrink_attribute(
@@ -70,7 +66,8 @@ impl RuleWriter {
             }
             return Some(self.redact(&format!("cut {} to {length}", name_in_rule(key)?), &effect));
         }
-        self.drop_attribute(key).filter(|_| !is_needed(key))
+        let name = name_in_rule(key).filter(|_| !is_needed(key))?;
+        Some(self.redact(&format!("drop {name}"), "Removes the attribute"))
     }
 
     pub(crate) fn hide_secret(&self, kind: SecretKind) -> SuggestedRule {

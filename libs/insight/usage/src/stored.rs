@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use clew_api::usage::{StoredUsage, UsageResponse};
+use clew_model::otlp::round_count;
 use clew_model::time::{DAY_NANOS, HOUR_NANOS, MINUTE_NANOS};
 use clew_model::{TenantBlock, TimeRange, UnixNanos};
 
-use crate::totals::{UsageTotals, round};
+use crate::totals::UsageTotals;
 
 /// How long the spans of a tenant are kept. Zero means no limit.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -33,7 +34,7 @@ impl RetentionPolicy {
             seconds -= (share - kept) * self.age.saturating_sub(*age).as_secs_f64();
             share = *kept;
         }
-        Some(round(bytes_per_day * seconds / 86_400.0).min(limit.unwrap_or(u64::MAX)))
+        Some(round_count(bytes_per_day * seconds / 86_400.0).min(limit.unwrap_or(u64::MAX)))
     }
 }
 
@@ -141,16 +142,17 @@ impl StoredTotals {
         let received = totals.received().bytes().max(1.0);
         let share = |bytes: u64| (bytes as f64 / received).min(1.0);
         for service in &mut response.services {
-            service.stored_bytes = Some(round(self.range_bytes * share(service.volume.bytes)));
+            service.stored_bytes =
+                Some(round_count(self.range_bytes * share(service.volume.bytes)));
         }
         let (own_share, per_day) = (share(response.volume.bytes), self.bytes_per_day(totals));
         let steady = retention.zip(per_day).and_then(|(it, per_day)| it.steady_bytes(per_day, &[]));
         response.stored = Some(StoredUsage {
             total_bytes: self.bytes,
-            bytes: round(self.range_bytes * own_share),
-            bytes_per_day: per_day.map(|bytes| round(bytes * own_share)),
+            bytes: round_count(self.range_bytes * own_share),
+            bytes_per_day: per_day.map(|bytes| round_count(bytes * own_share)),
             retention_seconds: retention.and_then(RetentionPolicy::seconds),
-            bytes_at_retention: steady.map(|bytes| round(bytes as f64 * own_share)),
+            bytes_at_retention: steady.map(|bytes| round_count(bytes as f64 * own_share)),
         });
     }
 }
@@ -194,7 +196,7 @@ mod tests {
         {
             stored.add(&block, time(200));
         }
-        assert_eq!((stored.bytes, round(stored.range_bytes())), (8_000, 700));
+        assert_eq!((stored.bytes, round_count(stored.range_bytes())), (8_000, 700));
     }
 
     #[test]
@@ -209,12 +211,12 @@ mod tests {
         assert_eq!(stored.bytes_per_day(&totals), None);
         // The other half of the spans is still in a head.
         stored.add(&block([140, 145], 1_000, 10), time(145));
-        assert_eq!(stored.bytes_per_day(&totals).map(round), Some(2_000 * 144));
+        assert_eq!(stored.bytes_per_day(&totals).map(round_count), Some(2_000 * 144));
         // A sampled block with little more than its rollup does not make spans larger.
         let mut stored = StoredTotals::new(stored.range, time(300));
         stored.add(&block([140, 145], 5_000, 1), time(145));
         stored.add(&block([290, 295], 1_000, 10), time(295));
-        assert_eq!(stored.bytes_per_day(&totals).map(round), Some(2_000 * 72));
+        assert_eq!(stored.bytes_per_day(&totals).map(round_count), Some(2_000 * 72));
     }
 
     #[test]

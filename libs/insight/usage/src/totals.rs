@@ -183,8 +183,3 @@ impl UsageTotals {
         entries.sum::<usize>() * (ENTRY_BYTES + self.step_count() * size_of::<f64>())
     }
 }
-
-#[allow(clippy::cast_possible_truncation, reason = "it saturates")]
-pub(crate) fn round(value: f64) -> u64 {
-    value.round() as u64
-}

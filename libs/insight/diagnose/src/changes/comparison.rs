@@ -19,7 +19,7 @@ use clew_traceql::conditions::equals;
 use super::releases::ServiceRelease;
 use super::versions::is_entry_kind;
 use crate::report::figures::uncounted;
-use crate::stats::{NANOS_PER_MS, Proportion, poisson_deviance};
+use crate::stats::{NANOS_PER_MS, Proportion, poisson_deviance, to_count};
 
 /// The accepted probability of each verdict if both versions are the same.
 const SIGNIFICANCE: f64 = 0.005;
@@ -109,13 +109,11 @@ pub struct RequestCounts {
 
 impl RequestStats {
     /// From the spans that succeeded and those that failed, with their weights.
-    #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "a sum of weights")]
     fn from_weighted(outcomes: [&[(SeriesStats, f64)]; 2]) -> RequestStats {
         let [successes, errors] =
             outcomes.map(|spans| spans.iter().map(|(stats, _)| stats.count).sum::<u64>());
         let [succeeded, failed] = outcomes.map(|spans| {
-            spans.iter().map(|(stats, weight)| stats.count as f64 * weight).sum::<f64>().round()
-                as u64
+            to_count(spans.iter().map(|(stats, weight)| stats.count as f64 * weight).sum())
         });
         let all = DurationDistribution::from_weighted(outcomes.into_iter().flatten());
         RequestStats {

@@ -49,12 +49,8 @@ impl ServiceTraffic {
         let total = sum_counts(by_service.values());
         let mut tests = PresenceCandidates::default();
         for (service, counts) in &by_service {
-            let weight = if entries.contains_key(service) {
-                entry_weight(service)
-            } else {
-                span_weight(service)
-            };
-            tests.test(timeline, service, counts, weight, &total);
+            let weight = if entries.contains_key(service) { &entry_weight } else { &span_weight };
+            tests.test(timeline, service, counts, weight(service), &total);
         }
         let mut changes = tests.finish();
         // Any span shows that a service is there, but its rate is that of its requests.
@@ -107,13 +103,8 @@ impl ServiceTraffic {
             // Users and queues have no spans of their own.
             let ends = [&dependency.caller, &dependency.service];
             let traffic = ends.into_iter().find_map(|service| self.by_service.get(service));
-            tests.test(
-                &self.timeline,
-                dependency,
-                counts,
-                weight(dependency),
-                traffic.unwrap_or(&self.total),
-            );
+            let traffic = traffic.unwrap_or(&self.total);
+            tests.test(&self.timeline, dependency, counts, weight(dependency), traffic);
         }
         let (mut changes, has_changed) = (tests.finish(), self.changed_services());
         changes.retain(|PresenceChange { subject, presence, .. }| {

@@ -55,7 +55,7 @@ pub struct FailureCount<'a> {
     pub exemplars: &'a [FailureExemplar],
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct ErrorGrouper {
     window_start: Minute,
     step: u32,
@@ -72,17 +72,7 @@ pub struct ErrorGrouper {
 impl ErrorGrouper {
     /// The window is counted in steps of `step` minutes and, with `has_breakdown`, by version and entry point.
     pub fn new(window_start: Minute, step: u32, has_breakdown: bool) -> ErrorGrouper {
-        let (sites, overflow) = Default::default();
-        ErrorGrouper {
-            window_start,
-            step: step.max(1),
-            has_breakdown,
-            sites,
-            overflow,
-            vanished_sites: 0,
-            fingerprints: 0,
-            entries: 0,
-        }
+        ErrorGrouper { window_start, step: step.max(1), has_breakdown, ..ErrorGrouper::default() }
     }
 
     pub fn add(&mut self, period: ErrorPeriod, failures: FailureCount<'_>) {

@@ -27,11 +27,9 @@ pub(super) fn measure_cohort(
         CauseKind::MoreCalls => 1.0,
         _ => return None,
     };
-    let strata = BTreeSet::from_iter(groups.affected.iter().map(|each| &each.stratum));
-    let is_comparable = |each: &&SpanObservation| strata.contains(&each.stratum);
     let is_member = |each: &&SpanObservation| finding.covers(each);
     // Suspects were chosen for being slow, so they say nothing about shares.
-    let now = Vec::from_iter(sample.now.iter().filter(is_comparable));
+    let now = groups.comparable(&sample.now);
     let members = worst_per_request(&Vec::from_iter(now.iter().copied().filter(is_member)));
     let slow = BTreeSet::from_iter(groups.affected.iter().map(|each| each.location.trace_id));
     let affected = members.iter().filter(|each| slow.contains(&each.location.trace_id)).count();
@@ -39,7 +37,7 @@ pub(super) fn measure_cohort(
     if 2 * affected < members.len() || GROWTH_MIN * part > 1.0 {
         return None;
     }
-    let all_before = Vec::from_iter(sample.baseline.iter().filter(is_comparable));
+    let all_before = groups.comparable(&sample.baseline);
     let own_before = Vec::from_iter(all_before.iter().copied().filter(is_member));
     let measure = |group: &[&SpanObservation]| {
         Some((median(group.iter().map(|each| each.value / unit))?, median_request_ms(group)?))

@@ -17,8 +17,7 @@ use super::sample::{
 };
 use super::table::{AttributeAssociation, ContrastTable, ValueColumn};
 use crate::diagnosis::CauseKind;
-use crate::stats::to_f64;
-use crate::stats::{ContingencyTable, p_value};
+use crate::stats::{ContingencyTable, p_value, to_f64};
 
 /// The accepted probability that any of the values of a cause is reported by chance.
 const FALSE_POSITIVE_RATE: f64 = 0.002;
@@ -268,9 +267,6 @@ impl<'a> ValueSearch<'a> {
             let conditions = pair.iter().map(|(column, _)| vec![column.value]).collect();
             return AttributeFinding { is_combination: true, ..to_finding(conditions, values) };
         }
-        let lifts = |values: &[RatedValue<'_, 'a>]| -> Vec<f64> {
-            values.iter().map(|(_, association)| association.lift()).collect()
-        };
         let (values, condition) = match self.best_alternatives(&rated) {
             Some((values, lift)) if lift > single_lift + LIFT_TOLERANCE => {
                 let condition = values.iter().map(|(column, _)| column.value).collect();
@@ -281,7 +277,7 @@ impl<'a> ValueSearch<'a> {
                 None => return AttributeFinding::default(),
             },
         };
-        to_finding(vec![condition], values.iter().map(|(column, _)| *column).zip(lifts(&values)))
+        to_finding(vec![condition], values.iter().map(|(column, of)| (*column, of.lift())))
     }
 
     /// Whether an association holds up among this many that were tried.

@@ -33,7 +33,7 @@ pub(super) fn choose_examples(
     let stratum = commonest_stratum(cause, &affected, groups);
     affected.retain(|each| Some(&each.stratum) == stratum);
     let is_alike =
-        |each: &SpanObservation| stratum.is_none_or(|of| is_same_request(of, &each.stratum));
+        |each: &SpanObservation| stratum.is_none_or(|of| of.endpoint == each.stratum.endpoint);
     if !normal.iter().any(|each| is_alike(each)) {
         normal.extend(&groups.normal);
     }
@@ -68,10 +68,6 @@ pub(super) fn choose_examples(
     }
 }
 
-fn is_same_request(a: &RequestStratum, b: &RequestStratum) -> bool {
-    (&a.root_service, &a.root_name) == (&b.root_service, &b.root_name)
-}
-
 /// Keeps only the observations with a property, unless none has it.
 fn prefer(observations: &mut Vec<&SpanObservation>, is_better: impl Fn(&SpanObservation) -> bool) {
     if observations.iter().any(|each| is_better(each)) {
@@ -95,7 +91,7 @@ fn commonest_stratum<'a>(
     }
     let is_named = |stratum: &RequestStratum| {
         let named = cause.affected.as_ref().map(|named| (&named.service, &named.operation));
-        named == Some((&stratum.root_service, &stratum.root_name))
+        named == Some((&stratum.endpoint.service, &stratum.endpoint.operation))
     };
     let best = counts
         .into_iter()

@@ -10,7 +10,7 @@ use clew_traceql::conditions::all_of;
 use super::failure::{RECORDS_MAX, SpanFailure};
 use super::observation::SpanObservation;
 use super::sample::{EvidenceSample, SampleGroups, percentile, share, worst_per_request};
-use crate::diagnosis::{Cause, CauseKind, EndpointName};
+use crate::diagnosis::{Cause, CauseKind};
 use crate::stats::{NANOS_PER_MS, to_f64};
 use crate::thresholds::TIMEOUT_MS_MIN;
 
@@ -92,17 +92,14 @@ pub(super) fn describe_failures<'a>(
         PeriodFailures::new(groups.affected.iter().copied(), rates.1),
     ];
     keep_most_grown(&mut periods, SpanFailure::kind, 0.0);
-    keep_most_grown(&mut periods, SpanFailure::message_pattern, 0.5);
+    keep_most_grown(&mut periods, |failure| failure.template.clone(), 0.5);
     let [_, PeriodFailures { failures, .. }] = periods;
     let requests = worst_per_request(&failures);
     let described = Vec::from_iter(requests.iter().filter_map(|each| each.failure.as_ref()));
     let Some(typical) = described.first() else { return };
     let found = &mut cause.found;
-    let endpoints = requests.iter().map(|of| (&of.stratum.root_service, &of.stratum.root_name));
-    found.failed_endpoints =
-        Vec::from_iter(BTreeSet::from_iter(endpoints).into_iter().map(|(service, operation)| {
-            EndpointName { service: Arc::clone(service), operation: Arc::clone(operation) }
-        }));
+    let endpoints = BTreeSet::from_iter(requests.iter().map(|of| &of.stratum.endpoint));
+    found.failed_endpoints = endpoints.into_iter().cloned().collect();
     found.exception = typical.exception.to_string();
     found.message = typical.message.to_string();
     // A wrapper often repeats the message of what it wraps.

@@ -53,7 +53,7 @@ pub(super) struct SpanFailure {
     pub(super) end: u64,
     pub(super) message: Arc<str>,
     /// The message without the values that vary from one failure to the next.
-    template: String,
+    pub(super) template: String,
     /// The type and the message of the innermost exception that it wraps.
     pub(super) root_cause: Option<(Arc<str>, Arc<str>)>,
     pub(super) frame: Option<String>,
@@ -105,7 +105,7 @@ impl SpanFailure {
                 .map(|(class, message)| (truncate_text(class).into(), keep_ends(message))),
             frame: thrown.describe().locations.into_iter().next(),
             exception: exception.as_ref().map_or("", |of| truncate_text(&of.text)).into(),
-            span_id: tree.spans[thrower].id(),
+            span_id: tree.spans[thrower].id,
             end: tree.spans[thrower].period.end,
             message: text(own_message),
             template: own_message.map(|of| message_template(&of.text)).unwrap_or_default(),
@@ -115,7 +115,7 @@ impl SpanFailure {
             },
             reason: String::new(),
             nanos: span.period.nanos(),
-            is_call: span.is_call(),
+            is_call: span.is_call,
         };
         let mut message_field = message.as_ref().map(|of| of.field);
         if failure.exception.is_empty()
@@ -171,10 +171,6 @@ impl SpanFailure {
             ("", "") => format!("{} {}", self.code, message_template(&self.status)),
             (exception, reason) => format!("{exception} {reason}"),
         }
-    }
-
-    pub(super) fn message_pattern(&self) -> String {
-        self.template.clone()
     }
 
     pub(super) fn mentions_timeout(&self) -> bool {

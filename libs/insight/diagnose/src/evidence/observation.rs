@@ -17,7 +17,7 @@ use super::findings::SpanLocation;
 use super::slices::{TimeSlice, own_time_slices, transit_slices};
 use super::sql::{statement_start, table_names};
 use super::tree::SpanTree;
-use crate::diagnosis::{Cause, CauseKind, CauseUnit};
+use crate::diagnosis::{Cause, CauseKind, CauseUnit, EndpointName};
 use crate::stats::to_f64;
 
 /// Maximum number of visits or calls that are measured in a trace, and that are kept of these.
@@ -33,8 +33,7 @@ const ANCESTORS_MAX: usize = 16;
 /// Only observations of the same kind of request and the same operation are compared.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct RequestStratum {
-    pub(super) root_service: Arc<str>,
-    pub(super) root_name: Arc<str>,
+    pub(super) endpoint: EndpointName,
     pub(super) operation: Arc<str>,
 }
 
@@ -200,7 +199,7 @@ impl TraceObserver<'_> {
     fn calls(&self) -> Vec<usize> {
         let TraceObserver { cause, tree } = *self;
         let calls =
-            (0..tree.spans.len()).filter(|at| tree.spans[*at].is_call() && !tree.wraps_query(*at));
+            (0..tree.spans.len()).filter(|at| tree.spans[*at].is_call && !tree.wraps_query(*at));
         let goes_to_service = |at: &usize| *tree.call_target(*at).0 == *cause.service;
         // A call without an answer goes by the name of its own span.
         let is_named = |at: &usize| {
@@ -239,13 +238,13 @@ impl TraceObserver<'_> {
             .filter(|_| cause.kind != CauseKind::Error)
             .map_or(span.name(), |edge| &edge.operation);
         let statement = edge.as_ref().and_then(|_| tree.statement(at));
+        let endpoint = EndpointName {
+            service: Arc::clone(&tree.request.service.name),
+            operation: without_ids(&tree.request.operation).into(),
+        };
         let mut observation = SpanObservation {
             location: tree.location(at),
-            stratum: RequestStratum {
-                root_service: Arc::clone(&tree.request.service.name),
-                root_name: without_ids(&tree.request.operation).into(),
-                operation: without_ids(operation).into(),
-            },
+            stratum: RequestStratum { endpoint, operation: without_ids(operation).into() },
             value: 0.0,
             searchable: span.period.nanos(),
             is_complete: root.view.parent().is_none(),
@@ -289,7 +288,7 @@ impl TraceObserver<'_> {
     fn edge(&self, call: usize) -> CallEdge {
         let tree = self.tree;
         let ((callee, operation), span) = (tree.wait_target(call), &tree.spans[call]);
-        let client = if span.is_call() { call } else { span.parent.unwrap_or(call) };
+        let client = if span.is_call { call } else { span.parent.unwrap_or(call) };
         CallEdge {
             caller: tree.spans[client].service.into(),
             callee: callee.into(),
@@ -306,7 +305,7 @@ impl TraceObserver<'_> {
             |at: usize| *tree.wait_target(at).0 == *cause.service && !tree.wraps_query(at);
         let is_nested = |at: usize| {
             let parent = tree.spans[at].parent;
-            parent.is_some_and(|parent| tree.spans[parent].is_call() && is_counted(parent))
+            parent.is_some_and(|parent| tree.spans[parent].is_call && is_counted(parent))
         };
         tree.waits(entry).into_iter().filter(|at| is_counted(*at) && !is_nested(*at)).collect()
     }
@@ -314,16 +313,13 @@ impl TraceObserver<'_> {
     fn count_calls(&self, entry: usize, observation: &mut SpanObservation) {
         let TraceObserver { cause, tree } = *self;
         let calls = self.calls_of_visit(entry);
-        let is_named = |at: &&usize| is_operation(&cause.operation, tree.wait_target(**at).1);
+        let is_named = |at: &usize| is_operation(&cause.operation, tree.wait_target(*at).1);
+        let named = Vec::from_iter(calls.iter().copied().filter(is_named));
         observation.value = to_f64(calls.len() as u64);
-        observation.searchable = calls.iter().filter(is_named).count() as u64;
-        observation.edge = calls.iter().find(is_named).map(|at| self.edge(*at));
-        observation.statement = calls
-            .iter()
-            .filter(is_named)
-            .nth(calls.iter().filter(is_named).count() / 2)
-            .and_then(|at| tree.statement(*at))
-            .map(statement_start);
+        observation.searchable = named.len() as u64;
+        observation.edge = named.first().map(|at| self.edge(*at));
+        let middle = named.get(named.len() / 2);
+        observation.statement = middle.and_then(|at| tree.statement(*at)).map(statement_start);
         observation.steps = self.count_steps(entry);
         if let Some(&failed) = calls.iter().find(|at| tree.spans[**at].failed()) {
             observation.failure = Some(SpanFailure::read(tree, failed, tree.servers(failed)));
@@ -337,7 +333,7 @@ impl TraceObserver<'_> {
         let mut steps: Vec<(Arc<str>, u64)> = Vec::new();
         for &at in tree.visit(entry).iter().filter(|at| **at != entry) {
             let span = &tree.spans[at];
-            let is_internal = span.view.kind != kind::CLIENT && !span.is_call() && !span.is_connect;
+            let is_internal = span.view.kind != kind::CLIENT && !span.is_call && !span.is_connect;
             let servers = tree.servers(at).map(|server| &tree.spans[server]);
             let others = servers.filter(|server| *server.service != *cause.service);
             for step in is_internal.then_some(span).into_iter().chain(others) {
@@ -389,12 +385,12 @@ impl TraceObserver<'_> {
         let is_later = |other: &usize| {
             let other_span = &tree.spans[*other];
             *other != call
-                && other_span.is_call()
+                && other_span.is_call
                 && other_span.period.start >= span.period.end
                 && other_span.view.name == span.view.name
                 && tree.is_same_target(call, *other)
         };
-        span.is_call() && tree.visit(call).iter().any(is_later)
+        span.is_call && tree.visit(call).iter().any(is_later)
     }
 
     fn read_attributes(
@@ -417,7 +413,7 @@ impl TraceObserver<'_> {
         let is_other = |other: &usize| {
             counted.binary_search(other).is_err()
                 && !tree.wraps_query(*other)
-                && !(tree.spans[at].is_call()
+                && !(tree.spans[at].is_call
                     && tree.spans[*other].view.name == tree.spans[at].view.name)
         };
         let visit = tree.visit(at).iter().copied().filter(is_other);
@@ -430,7 +426,7 @@ impl TraceObserver<'_> {
             .iter()
             .filter(|other| tree.is_entry(**other) && **other != tree.spans[at].entry)
             .flat_map(|entry| tree.visit(*entry));
-        let beside = above.copied().filter(|at| !tree.spans[*at].is_call());
+        let beside = above.copied().filter(|at| !tree.spans[*at].is_call);
         // What begins after a failure handles it, like a rollback or a fallback.
         let failed_at = observation.failure.as_ref().map(|failure| failure.end);
         let is_in_time = |other: &usize| {

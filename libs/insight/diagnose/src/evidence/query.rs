@@ -12,7 +12,7 @@ use super::attributes::AttributeValue;
 use super::contrast::AttributeFinding;
 use super::observation::{CallEdge, SpanObservation, is_about_calls};
 use super::sample::{EvidenceSample, SampleGroups, share, worst_per_request};
-use crate::diagnosis::{Cause, CauseKind, UserEffect};
+use crate::diagnosis::{Cause, CauseKind, EndpointName, UserEffect};
 use crate::report::ENDPOINTS_MAX;
 use crate::report::requests::{
     FAILED, RequestSelector, duration_at_least, pattern_condition, roots, to_spanset,
@@ -249,11 +249,8 @@ pub fn suspect_query(cause: &Cause, sample: &EvidenceSample) -> Option<String> {
             *counts.entry(&observation.stratum).or_insert(0usize) += 1;
         }
         let (stratum, _) = counts.into_iter().max_by_key(|(_, count)| *count)?;
-        return Some(to_spanset(&root_conditions(
-            cause,
-            &stratum.root_service,
-            &stratum.root_name,
-        )));
+        let EndpointName { service, operation } = &stratum.endpoint;
+        return Some(to_spanset(&root_conditions(cause, service, operation)));
     }
     let mut seen = SampleGroups::new(cause.sampled_kind(), sample).affected;
     // Calls that succeed do not show whether the failed ones have a span of their server.

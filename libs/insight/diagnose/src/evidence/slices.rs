@@ -96,7 +96,7 @@ pub(super) fn own_time_slices(tree: &SpanTree<'_>, entry: usize) -> (u64, Vec<Ti
     let callee = |call: Option<usize>| call.map_or("", |call| tree.wait_target(call).0);
     let mut sums = SliceSums::default();
     for span in tree.visit(entry).iter().filter(|at| **at != entry).map(|at| &tree.spans[*at]) {
-        if span.is_call() || !(span.children.is_empty() || span.is_connect) {
+        if span.is_call || !(span.children.is_empty() || span.is_connect) {
             continue;
         }
         let first = gaps.partition_point(|(_, end, _)| *end <= span.period.start);
@@ -109,13 +109,8 @@ pub(super) fn own_time_slices(tree: &SpanTree<'_>, entry: usize) -> (u64, Vec<Ti
             let overlap = overlap.min(*free);
             (nanos, *free, next) = (nanos + overlap, *free - overlap, *call);
         }
-        sums.add(
-            TimePlace::Span(without_ids(span.name()).into()),
-            nanos,
-            span.id(),
-            callee(next),
-        )
-        .is_connect |= span.is_connect;
+        let place = TimePlace::Span(without_ids(span.name()).into());
+        sums.add(place, nanos, span.id, callee(next)).is_connect |= span.is_connect;
     }
     for (number, ((_, _, call), free)) in gaps.iter().zip(free).enumerate() {
         let place = match (call, number) {
@@ -123,7 +118,7 @@ pub(super) fn own_time_slices(tree: &SpanTree<'_>, entry: usize) -> (u64, Vec<Ti
             (Some(_), 0) => TimePlace::BeforeFirstCall(callee(*call).into()),
             (Some(_), _) => TimePlace::BeforeLaterCall(callee(*call).into()),
         };
-        sums.add(place, free, tree.spans[call.unwrap_or(entry)].id(), callee(*call));
+        sums.add(place, free, tree.spans[call.unwrap_or(entry)].id, callee(*call));
     }
     if let Some(&(_, _, Some(call))) = gaps.first()
         && let Some(slice) = sums.0.get_mut(&TimePlace::BeforeFirstCall(callee(Some(call)).into()))
@@ -153,22 +148,22 @@ pub(super) fn transit_slices(tree: &SpanTree<'_>, call: usize) -> (u64, Vec<Time
     }
     let total = tree.spans[call].period.nanos().saturating_sub(served);
     // The span in which a connection is acquired may not say what for.
-    let later = tree.visit(call).iter().filter(|at| **at >= call && tree.spans[**at].is_call());
+    let later = tree.visit(call).iter().filter(|at| **at >= call && tree.spans[**at].is_call);
     let callee = later.map(|at| tree.call_target(*at).0).find(|callee| !callee.is_empty());
     let (mut sums, mut rest) = (SliceSums::default(), total);
     for step in steps {
         let nanos = step.period.nanos().min(rest);
         let place = TimePlace::Span(without_ids(step.name()).into());
-        sums.add(place, nanos, step.id(), callee.unwrap_or_default());
+        sums.add(place, nanos, step.id, callee.unwrap_or_default());
         rest -= nanos;
     }
     if let Some(server) = tree.servers(call).find(is_awaited) {
         // A difference between the two clocks is the same in normal calls, and cancels out.
         let lead = tree.spans[server].period.start.saturating_sub(tree.spans[call].period.start);
         let nanos = lead.saturating_sub(total - rest).min(rest);
-        sums.add(TimePlace::BeforeServer, nanos, tree.spans[call].id(), "");
+        sums.add(TimePlace::BeforeServer, nanos, tree.spans[call].id, "");
         rest -= nanos;
     }
-    sums.add(TimePlace::Elsewhere, rest, tree.spans[call].id(), "");
+    sums.add(TimePlace::Elsewhere, rest, tree.spans[call].id, "");
     (total, sums.into_longest())
 }

@@ -5,8 +5,7 @@ use std::collections::BTreeMap;
 use super::attributes::AttributeValue;
 use super::observation::SpanObservation;
 use super::sample::share;
-use crate::stats::to_f64;
-use crate::stats::{ContingencyTable, p_value};
+use crate::stats::{ContingencyTable, p_value, to_f64};
 
 /// A value on fewer requests cannot be significant, so it does not count as tried.
 const REQUESTS_MIN: usize = 3;

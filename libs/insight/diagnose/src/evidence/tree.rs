@@ -28,7 +28,7 @@ pub(crate) struct SpanNode<'a> {
     pub(crate) is_connect: bool,
     /// Whether it has the status code of a rejection.
     pub(crate) is_rejected: bool,
-    is_call: bool,
+    pub(crate) is_call: bool,
     /// For a consumer, the time in which the visit of its producer waited for it.
     pub(crate) awaited: Option<Range<u64>>,
     pub(crate) period: TimeInterval,
@@ -38,24 +38,16 @@ pub(crate) struct SpanNode<'a> {
     pub(crate) entry: usize,
     /// The name that rollups give to the server of a call if it sends no spans.
     peer: Arc<str>,
-    id: SpanId,
+    pub(crate) id: SpanId,
 }
 
 impl SpanNode<'_> {
-    pub(crate) const fn is_call(&self) -> bool {
-        self.is_call
-    }
-
     pub(crate) const fn failed(&self) -> bool {
         self.view.status_code == status::ERROR
     }
 
     pub(crate) fn name(&self) -> &str {
         truncate_text(self.view.name)
-    }
-
-    pub(crate) const fn id(&self) -> SpanId {
-        self.id
     }
 }
 
@@ -79,10 +71,9 @@ impl<'a> SpanTree<'a> {
             let (service, identity) = services
                 .entry(Arc::as_ptr(&record.resource))
                 .or_insert_with(|| {
-                    let identity = ServiceIdentity::from_resource(&ResourceAttributes::read(
-                        &record.resource.bytes,
-                    ));
-                    (truncate_text(record.resource.service_name().unwrap_or_default()), identity)
+                    let attributes = ResourceAttributes::read(&record.resource.bytes);
+                    let name = record.resource.service_name().unwrap_or_default();
+                    (truncate_text(name), ServiceIdentity::from_resource(&attributes))
                 })
                 .clone();
             spans.push(SpanNode {
@@ -142,7 +133,7 @@ impl<'a> SpanTree<'a> {
 
     /// The producers among the spans of a visit, each with one of its consumers.
     fn messages(&self, entry: usize) -> impl Iterator<Item = (usize, usize)> {
-        let calls = self.visits[entry].iter().copied().filter(|at| self.spans[*at].is_call());
+        let calls = self.visits[entry].iter().copied().filter(|at| self.spans[*at].is_call);
         let served = calls.flat_map(|call| self.servers(call).map(move |server| (call, server)));
         served.filter(|(call, server)| {
             self.spans[*call].view.kind == kind::PRODUCER
@@ -166,7 +157,7 @@ impl<'a> SpanTree<'a> {
     /// Walks down from the spans without a parent. Spans whose parents form a cycle stay unlinked.
     fn link_spans(&mut self) {
         let spans = &mut self.spans;
-        let positions = BTreeMap::from_iter(spans.iter().map(SpanNode::id).zip(0usize..));
+        let positions = BTreeMap::from_iter(spans.iter().map(|span| span.id).zip(0usize..));
         let (mut children, mut pending) = (vec![Vec::new(); spans.len()], Vec::new());
         for (at, span) in spans.iter_mut().enumerate() {
             span.entry = at;
@@ -178,8 +169,7 @@ impl<'a> SpanTree<'a> {
         while let Some(at) = pending.pop() {
             for &child in &children[at] {
                 let is_served = matches!(spans[child].view.kind, kind::SERVER | kind::CONSUMER);
-                if spans[child].identity == spans[at].identity
-                    && !(spans[at].is_call() && is_served)
+                if spans[child].identity == spans[at].identity && !(spans[at].is_call && is_served)
                 {
                     spans[child].entry = spans[at].entry;
                 }
@@ -223,13 +213,13 @@ impl<'a> SpanTree<'a> {
         // A library may wrap the span that has the peer in one of its own.
         for _ in 0..WRAPPERS_MAX {
             match self.spans[at].children[..] {
-                [only] if self.spans[at].peer.is_empty() && self.spans[only].is_call() => at = only,
+                [only] if self.spans[at].peer.is_empty() && self.spans[only].is_call => at = only,
                 _ => break,
             }
         }
         match self.servers(at).next().map(|server| &self.spans[server]) {
-            Some(server) => (server.service, truncate_text(server.view.name)),
-            None => (&self.spans[at].peer, truncate_text(self.spans[at].view.name)),
+            Some(server) => (server.service, server.name()),
+            None => (&self.spans[at].peer, self.spans[at].name()),
         }
     }
 
@@ -244,7 +234,7 @@ impl<'a> SpanTree<'a> {
     /// Whether a span only repeats the query of a driver below it, as that of a query builder does.
     /// The inner one counts, as in rollups.
     pub(crate) fn wraps_query(&self, at: usize) -> bool {
-        let is_query = |at: usize| self.spans[at].is_call() && self.statement(at).is_some();
+        let is_query = |at: usize| self.spans[at].is_call && self.statement(at).is_some();
         let children = &self.spans[at].children;
         !children.is_empty() && is_query(at) && children.iter().any(|child| is_query(*child))
     }
@@ -261,7 +251,7 @@ impl<'a> SpanTree<'a> {
     pub(crate) fn waits(&self, entry: usize) -> Vec<usize> {
         let mut waits = Vec::new();
         for &at in self.visit(entry) {
-            if self.spans[at].is_call() {
+            if self.spans[at].is_call {
                 waits.push(at);
             } else {
                 let is_awaited = |server: &usize| self.spans[*server].view.kind != kind::CONSUMER;
@@ -275,10 +265,6 @@ impl<'a> SpanTree<'a> {
     /// The service and the operation that one of the [waits](Self::waits) of a visit is for.
     pub(crate) fn wait_target(&self, wait: usize) -> (&str, &str) {
         let span = &self.spans[wait];
-        if span.is_call() {
-            self.call_target(wait)
-        } else {
-            (span.service, truncate_text(span.view.name))
-        }
+        if span.is_call { self.call_target(wait) } else { (span.service, span.name()) }
     }
 }

@@ -114,10 +114,10 @@ fn awaited_spans(
 ) -> Vec<Vec<AwaitedSpan>> {
     // In Zipkin's model, a server's span has the ID and the parent of its client's.
     let clients = (0..tree.spans.len()).filter(|at| tree.spans[*at].view.kind == kind::CLIENT);
-    let clients = BTreeMap::from_iter(clients.map(|at| (tree.spans[at].id(), at)));
+    let clients = BTreeMap::from_iter(clients.map(|at| (tree.spans[at].id, at)));
     let mut awaited = vec![Vec::new(); tree.spans.len()];
     for (at, span) in tree.spans.iter().enumerate() {
-        let client = clients.get(&span.id()).copied().filter(|_| span.view.kind == kind::SERVER);
+        let client = clients.get(&span.id).copied().filter(|_| span.view.kind == kind::SERVER);
         let Some(parent) = client.or(span.parent).filter(|_| at != request && is_shown(at)) else {
             continue;
         };
@@ -129,8 +129,7 @@ fn awaited_spans(
                 (start, start.saturating_add(span.period.nanos()))
             }
         };
-        let may_move =
-            span.awaited.is_some() || !tree.is_entry(at) && !tree.spans[parent].is_call();
+        let may_move = span.awaited.is_some() || !tree.is_entry(at) && !tree.spans[parent].is_call;
         let above = tree.ancestors(at).take(if may_move { MOVED_LEVELS_MAX } else { 0 });
         let mut above = above.take_while(|of| tree.spans[*of].entry == tree.spans[parent].entry);
         // The span of a producer has not waited, however short the task is.
@@ -154,7 +153,7 @@ fn nest_in_wrappers(tree: &SpanTree<'_>, parent: usize, awaited: &mut [Vec<Await
             && child.end.saturating_add(HANDOVER_NANOS) >= above.period.end;
         let repeats_call = span.view.kind == kind::CLIENT && !span.is_connect;
         span.children.is_empty()
-            && !span.is_call()
+            && !span.is_call
             && !tree.is_entry(child.at)
             && (ends_request || repeats_call)
     };
@@ -182,7 +181,7 @@ fn aligned_start(tree: &SpanTree<'_>, parent: usize, child: usize) -> u64 {
     let (outer, inner) = (tree.spans[parent].period, tree.spans[child].period);
     let is_outside = inner.start < outer.start || inner.end > outer.end;
     match outer.nanos().checked_sub(inner.nanos()) {
-        Some(spare) if is_outside && tree.spans[parent].is_call() && tree.is_entry(child) => {
+        Some(spare) if is_outside && tree.spans[parent].is_call && tree.is_entry(child) => {
             outer.start + spare / 2
         }
         _ => inner.start,

@@ -33,14 +33,11 @@ fn new_tree(service: &str, operation: &str) -> OperationTree {
 }
 
 fn add(tree: &mut OperationTree, trace: &Trace, is_baseline: bool) {
-    let period = SampledPeriod {
-        is_baseline,
-        is_served: false,
-        starts: 0..u64::MAX,
-        nanos_min: 0,
-        policy: None,
-    };
-    tree.add(trace, 1.0, &period, &RollupOptions::DEFAULT);
+    tree.add(trace, 1.0, &all_time(is_baseline), &RollupOptions::DEFAULT);
+}
+
+fn all_time(is_baseline: bool) -> SampledPeriod {
+    SampledPeriod { is_baseline, is_served: false, starts: 0..u64::MAX, nanos_min: 0, policy: None }
 }
 
 #[test]
@@ -185,9 +182,8 @@ fn a_request_counts_with_its_recorded_or_estimated_weight() {
     ]);
     let policy = Some(Arc::new(policy));
     for (weight, policy) in [(4.0, None), (1.0, policy.clone()), (4.0, policy)] {
-        let (starts, mut tree) = (0..u64::MAX, new_tree("web", "buy"));
-        let period =
-            SampledPeriod { is_baseline: false, is_served: false, starts, nanos_min: 0, policy };
+        let mut tree = new_tree("web", "buy");
+        let period = SampledPeriod { policy, ..all_time(false) };
         tree.add(&fast, weight, &period, &RollupOptions::DEFAULT);
         tree.add(&slow, 1.0, &period, &RollupOptions::DEFAULT);
         assert_eq!(tree.requests(false), (2, 30.0));

@@ -23,6 +23,7 @@ use crate::harm::is_harmful;
 use crate::history::FigureChange;
 use crate::incident::Incident;
 use crate::source::WatchSource;
+use crate::sums::RecentSums;
 
 /// The minutes between comparisons: in a tenant whose sums have names, and in a larger one.
 const INTERVAL_MINUTES: (u32, u32) = (10, 30);
@@ -101,10 +102,7 @@ impl<S: WatchSource> WatchStep<'_, S> {
             let read = self.source.history(requests).await.ok();
             earlier.extend(read.map(|read| (days, read.rollup)));
         }
-        let sums = self.watcher.sums.take();
-        let choose = move || (choose_days(&earlier, &sums.rollup), sums);
-        let (chosen, sums) = self.source.compute(choose).await?;
-        self.watcher.sums = sums;
+        let chosen = self.compute_on_sums(move |sums| choose_days(&earlier, &sums.rollup)).await?;
         let all = FamilySet::from_slice(&[Requests, OwnTimes, Gaps, Calls]);
         for days in chosen {
             let read = self.source.history(select(days, all, all.without(Calls))).await.ok();
@@ -119,14 +117,14 @@ impl<S: WatchSource> WatchStep<'_, S> {
         &mut self,
         baseline: SegmentRollup,
     ) -> Result<Vec<FaultCandidate>, S::Error> {
-        let (mut sums, minutes) = (self.watcher.sums.take(), baseline.segment.minutes.clone());
+        let (minutes, recent) =
+            (baseline.segment.minutes.clone(), self.watcher.sums.minutes.clone());
         let query = DiagnosisQuery {
             baseline: Some(minutes.clone()),
-            ..DiagnosisQuery::new(sums.minutes.clone())
+            ..DiagnosisQuery::new(recent.clone())
         };
-        let job = move || {
-            let totals =
-                vec![baseline, by_minute(std::mem::take(&mut sums.rollup), sums.minutes.clone())];
+        let job = move |sums: &mut RecentSums| {
+            let totals = vec![baseline, by_minute(std::mem::take(&mut sums.rollup), recent)];
             // Without `now`, traffic and queues are not compared. They differ from day to day.
             let mut input = DiagnosisInput { totals, ..DiagnosisInput::default() };
             let mut causes = screen(&input, &query, &ServiceSet::All, None);
@@ -142,10 +140,9 @@ impl<S: WatchSource> WatchStep<'_, S> {
                 let steps = figure.steps(&input.totals[0].rollup, &input.totals[0].segment);
                 (mean_of(&steps, |_| true), figure, cause)
             });
-            (Vec::from_iter(measured), sums)
+            Vec::from_iter(measured)
         };
-        let (causes, sums) = self.source.compute(job).await?;
-        self.watcher.sums = sums;
+        let causes = self.compute_on_sums(job).await?;
         let candidates = causes.into_iter().map(|(before, figure, cause)| {
             let change = self.measure(&cause, figure, before.unwrap_or(0.0));
             let change = change.map(|change| FigureChange { is_abrupt: false, ..change });

@@ -12,7 +12,7 @@ use clew_rollup::{ConnectionType, Minute, Rollup, RollupSeries, ServiceSet};
 use super::{WatchStep, environment_query};
 use crate::schedule::LIVE_MINUTES;
 use crate::source::WatchSource;
-use crate::sums::READ_MINUTES;
+use crate::sums::{READ_MINUTES, RecentSums};
 
 /// The lag of a consumer that links to its producer is only in spans. So many such queues are
 /// sampled at a time, in turn.
@@ -93,19 +93,16 @@ impl<S: WatchSource> WatchStep<'_, S> {
         &mut self,
         mut query: DiagnosisQuery,
     ) -> Result<Diagnosis, S::Error> {
-        let sums = self.watcher.sums.take();
-        query.window.end = query.window.end.min(sums.minutes.end);
-        let job = move || {
+        query.window.end = query.window.end.min(self.watcher.sums.minutes.end);
+        let job = move |sums: &mut RecentSums| {
             let mut rollup = sums.rollup.clone();
             rollup.retain_scope(&query.scope);
             let totals = vec![by_minute(rollup, sums.minutes.clone())];
             let input =
                 DiagnosisInput { totals, now: Some(sums.minutes.end), ..DiagnosisInput::default() };
-            (diagnose(&input, &query, &ServiceSet::All), sums)
+            diagnose(&input, &query, &ServiceSet::All)
         };
-        let (diagnosis, sums) = self.source.compute(job).await?;
-        self.watcher.sums = sums;
-        Ok(diagnosis)
+        self.compute_on_sums(job).await
     }
 
     /// Returns the causes, and gives the sums back.
@@ -151,28 +148,24 @@ impl<S: WatchSource> WatchStep<'_, S> {
             _ if self.watcher.sums.covers(&minutes) => None,
             _ => Some(self.read(&focus, minutes.clone()).await?),
         };
-        let sums = self.watcher.sums.take();
+        let sums = &self.watcher.sums;
         let window = sums.minutes.start.max(minutes.end).max(first)..sums.minutes.end;
         let query = environment_query(&focus.environment, window.clone(), Some(minutes.clone()));
         let baseline = minutes.clone();
-        let select = move || {
+        let select = move |sums: &mut RecentSums| {
             let before = before.unwrap_or_else(|| focus.select(&sums.rollup, &baseline));
             let recent = by_minute(focus.select(&sums.rollup, &window), window);
-            (recent, by_minute(before, baseline), sums, focus)
+            (recent, by_minute(before, baseline), focus)
         };
-        let (recent, before, sums, focus) = self.source.compute(select).await?;
-        self.watcher.sums = sums;
+        let (recent, before, focus) = self.compute_on_sums(select).await?;
         let active_minutes = Vec::from_iter(recent.rollup.indexed().map(|of| of.0));
         let unknown = unknown.max(query.window.start)..query.window.end;
         let (mut causes, mut parts) =
             self.screen(vec![recent, before], query, focus.services.clone(), unknown).await?;
         causes.sort_by_key(|cause| cause.minutes.start);
         let rollup = parts.pop().map(|part| part.rollup).unwrap_or_default();
-        Ok(BaselineComparison {
-            causes,
-            active_minutes,
-            baseline: FrozenBaseline { focus, minutes, rollup },
-        })
+        let baseline = FrozenBaseline { focus, minutes, rollup };
+        Ok(BaselineComparison { causes, active_minutes, baseline })
     }
 
     /// Reads earlier sums, and keeps what is in focus.

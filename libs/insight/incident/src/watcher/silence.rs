@@ -271,10 +271,7 @@ impl Incident {
 impl<S: WatchSource> WatchStep<'_, S> {
     /// `judged` are all minutes that were due, which end with those of this step.
     pub(super) async fn look_for_silence(&mut self, judged: Range<Minute>) -> Result<(), S::Error> {
-        let sums = self.watcher.sums.take();
-        let (visits, sums) =
-            self.source.compute(move || (count_visits(&sums.rollup), sums)).await?;
-        self.watcher.sums = sums;
+        let visits = self.compute_on_sums(|sums| count_visits(&sums.rollup)).await?;
         self.watcher.live.record(&visits, &judged);
         let silences = self.watcher.live.by_environment.iter().filter_map(|(environment, live)| {
             let silence = TrafficSilence::find(visits.get(environment)?, judged.end)?;
@@ -391,8 +388,7 @@ impl<S: WatchSource> WatchStep<'_, S> {
         if let Some(at) = known {
             self.incidents[at].incident.faults.push(fault);
         } else if self.may_open_incident(self.expected_severity(&fault, true)) {
-            let incident = Incident::new(self.source.new_id(), fault);
-            self.incidents.push(IncidentUpdate { incident, ..IncidentUpdate::default() });
+            self.incidents.push(Incident::new(self.source.new_id(), fault).into());
         } else {
             return;
         }

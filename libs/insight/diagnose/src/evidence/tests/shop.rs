@@ -92,10 +92,7 @@ impl Span<'_> {
             .times(self.period.0 * 1_000, self.period.1 * 1_000)
             .attributes(self.attributes.iter().filter(|(key, _)| *key != HEADER).map(with_type));
         for (key, text) in self.attributes.iter().filter(|(key, _)| *key == HEADER) {
-            // An `ArrayValue` with one string.
-            let length = u8::try_from(text.len()).unwrap();
-            let array = [&[0x0a, length + 2, 0x0a, length][..], text.as_bytes()].concat();
-            out.attribute(key, AnyValueView::Array(&array));
+            out.attribute(key, std::slice::from_ref(text));
         }
         if let Some(exception) = self.exception {
             let message = format!("order {} is broken", dice.below(100_000));
