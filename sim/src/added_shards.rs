@@ -95,9 +95,8 @@ impl ClientActors {
 /// Delays what the metastore tells the first distributor, if that has a process of its own.
 fn hold_topology(cluster: &SimCluster, is_held: bool) {
     let first = cluster.nodes_with_role(Role::Distributor).next();
-    let Some(distributor) = first.filter(|node| !node.runs(Role::Metastore)) else { return };
-    for member in cluster.nodes_with_role(Role::Metastore) {
-        cluster.env.network.set_held(&member.name, &distributor.name, is_held);
+    if first.is_some_and(|node| !node.runs(Role::Metastore)) {
+        cluster.hold_topology_updates(Role::Distributor, is_held);
     }
 }
 

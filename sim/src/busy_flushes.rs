@@ -88,8 +88,9 @@ impl ClientActors {
 
     async fn check_constant_flushes(&self, cluster: &SimCluster) {
         let restarts = || -> u64 {
-            let queriers = cluster.nodes_with_role(Role::Querier);
-            queriers.filter_map(|node| Some(cluster.running(node)?.restarted_queries())).sum()
+            let queriers =
+                cluster.nodes_with_role(Role::Querier).filter_map(|it| cluster.running(it));
+            queriers.map(|running| running.count("clew_querier_restarts_total")).sum()
         };
         for tenant in QUERYING_TENANTS {
             let before = restarts();

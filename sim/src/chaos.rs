@@ -62,16 +62,16 @@ impl FaultInjector {
     }
 
     fn random_node(&self) -> SimNode {
-        self.pick_random(self.cluster.present_nodes().collect())
+        self.pick_node(self.cluster.present_nodes())
     }
 
-    fn random_node_with_role(&self, role: Role) -> SimNode {
-        self.pick_random(self.cluster.nodes_with_role(role).collect())
+    pub(crate) fn pick_node<'a>(&self, nodes: impl IntoIterator<Item = &'a SimNode>) -> SimNode {
+        let nodes = Vec::from_iter(nodes);
+        nodes[self.random_index(nodes.len())].clone()
     }
 
-    fn pick_random(&self, nodes: Vec<&SimNode>) -> SimNode {
-        let at = usize::try_from(self.rng.below(nodes.len() as u64)).unwrap_or(0);
-        nodes[at].clone()
+    pub(crate) fn random_index(&self, len: usize) -> usize {
+        usize::try_from(self.rng.below(len as u64)).unwrap_or(0)
     }
 
     pub(crate) async fn sleep(&self, duration: Duration) {
@@ -96,7 +96,7 @@ impl FaultInjector {
 
     async fn inject_one(self, roll: u64) {
         if let Some(favoured) = self.favoured.filter(|_| !roll.is_multiple_of(4)) {
-            return Box::pin(self.inject_targeted_kind(favoured)).await;
+            return Box::pin(self.inject_targeted(favoured)).await;
         }
         match roll {
             0..16 => self.crash().await,
@@ -112,12 +112,15 @@ impl FaultInjector {
             69..73 => self.lose_a_disk().await,
             73..80 => Box::pin(self.change_membership()).await,
             80 => self.inject_outage().await,
-            _ => Box::pin(self.inject_targeted()).await,
+            _ => {
+                let kind = TargetedFault::ALL[self.random_index(TargetedFault::ALL.len())];
+                Box::pin(self.inject_targeted(kind)).await;
+            }
         }
     }
 
     pub(crate) fn down_count(&self) -> usize {
-        self.cluster.present_nodes().filter(|node| !self.cluster.is_healthy(node)).count()
+        self.cluster.unhealthy_nodes().len()
     }
 
     async fn crash(&self) {
@@ -216,9 +219,7 @@ impl FaultInjector {
     /// cluster. The node either restarts with it, or sees it after an outage of the bucket.
     async fn swap_bucket(&self) {
         let is_used = |node: &&SimNode| node.roles != [Role::Distributor];
-        let nodes: Vec<SimNode> = self.cluster.present_nodes().filter(is_used).cloned().collect();
-        let at = usize::try_from(self.rng.below(nodes.len() as u64)).unwrap_or(0);
-        let node = &nodes[at];
+        let node = &self.pick_node(self.cluster.present_nodes().filter(is_used));
         let (store, other) = (&self.cluster.env.store, SimulatedStore::default());
         // A new cluster cannot know that the first bucket it sees is the wrong one.
         let is_empty = self.rng.below(2) == 0 && store.object_size(BucketMarker::KEY).is_some();
@@ -248,10 +249,11 @@ impl FaultInjector {
     /// Makes a wall clock jump, by up to two seconds or by weeks. It is usually that of a metastore
     /// member, which makes most time-based decisions, and far ahead, which would expire data.
     fn skew_clock(&self) {
+        let members = self.cluster.nodes_with_role(Role::Metastore);
         let (node, least, most) = match self.rng.below(8) {
             0 => (self.random_node(), -2_000, 2_000),
             1 => (self.random_node(), -SKEW_MAX, SKEW_MAX),
-            _ => (self.random_node_with_role(Role::Metastore), SKEW_MAX / 2, SKEW_MAX),
+            _ => (self.pick_node(members), SKEW_MAX / 2, SKEW_MAX),
         };
         let range = u64::try_from(most - least).unwrap_or(0);
         let millis = least + i64::try_from(self.rng.below(range)).unwrap_or(0);

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use clew_catalog::{CatalogState, ReplicaId};
 use clew_net::rpc::{Channel, ChannelPool};
+use clew_proto::metastore::v1::ReplicaReport;
 use clew_runtime::{Clock, Rng, ServiceError};
 use clew_wiring::Role;
 use parking_lot::Mutex;
@@ -24,7 +25,7 @@ pub(crate) struct SimCluster {
     pub(crate) env: NodeEnvironment,
     pub(crate) nodes: Vec<SimNode>,
     pub(crate) clock: Clock,
-    journal: EventJournal,
+    pub(crate) journal: EventJournal,
     rng: Rng,
     running: Mutex<BTreeMap<HostName, RunningProcess>>,
     /// Nodes that are not part of the cluster now.
@@ -120,6 +121,28 @@ impl SimCluster {
         self.running.lock().get(&node.name).cloned()
     }
 
+    /// What a node says about its replicas of shards; nothing if it does not run.
+    pub(crate) fn replica_reports(&self, node: &SimNode) -> Vec<ReplicaReport> {
+        let server = self.running(node).and_then(|running| running.server());
+        server.and_then(|server| Some(server.ingester()?.reports())).unwrap_or_default()
+    }
+
+    /// Holds back or releases topology updates to the first node of a role.
+    pub(crate) fn hold_topology_updates(&self, role: Role, is_held: bool) {
+        let Some(node) = self.nodes_with_role(role).next() else { return };
+        for member in self.nodes_with_role(Role::Metastore) {
+            self.env.network.set_held(&member.name, &node.name, is_held);
+        }
+    }
+
+    /// Cuts or restores the links between a node and others, in both directions.
+    pub(crate) fn set_cut(&self, here: &SimNode, there: &[&SimNode], cut: bool) {
+        for other in there.iter().filter(|other| other.name != here.name) {
+            self.env.network.set_cut(&here.name, &other.name, cut);
+            self.env.network.set_cut(&other.name, &here.name, cut);
+        }
+    }
+
     /// Starts a node that does not run.
     pub(crate) fn start(&self, node: &SimNode) {
         let mut running = self.running.lock();
@@ -141,28 +164,24 @@ impl SimCluster {
         self.env.network.remove(&node.name);
         node.disk.crash();
         running.process.kill().await;
+        self.report_panic(node, running);
+        *self.combined_requests.lock() += running.count("clew_distributor_combined_requests_total");
+        // All data is minutes old, and the retention is weeks.
+        let expired = running.count("clew_compactor_expired_blocks_total");
+        if expired > 0 {
+            let what = format!("retention dropped {expired} blocks long before their time");
+            self.journal.violation("I9", format_args!("{}: {what}", node.name));
+        }
+        let failed = running.count("clew_ingester_replicas_stopped_total{cause=\"error\"}");
+        if failed > 0 {
+            let what = format!("replicas stopped {failed} times over an error");
+            self.journal.violation("P7", format_args!("{}: {what}", node.name));
+        }
+    }
+
+    fn report_panic(&self, node: &SimNode, running: &RunningProcess) {
         if let Some(panic) = running.process.panicked() {
             self.journal.violation("P7", format_args!("{} panicked: {panic}", node.name));
-        }
-        *self.combined_requests.lock() += running.combined_requests();
-        // All data is minutes old, and the retention is weeks.
-        let expired = running.expired_blocks();
-        if expired > 0 {
-            self.journal.violation(
-                "I9",
-                format_args!(
-                    "{}: retention dropped {expired} blocks long before their time",
-                    node.name
-                ),
-            );
-        }
-        let failed = running.replicas_stopped();
-        if failed > 0 {
-            let name = &node.name;
-            self.journal.violation(
-                "P7",
-                format_args!("{name}: replicas stopped {failed} times over an error"),
-            );
         }
     }
 
@@ -170,7 +189,7 @@ impl SimCluster {
     pub(crate) async fn stop(&self, node: &SimNode) {
         let Some(running) = self.running(node) else { return };
         self.journal.record(format_args!("stop {}", node.name));
-        running.leave();
+        running.leave.stop();
         for _ in 0..80 {
             if running.probe.lock().ended.is_some() {
                 break;
@@ -193,19 +212,14 @@ impl SimCluster {
         if let Err(error) = clear_directory(&node.directory) {
             self.journal.violation("harness", format_args!("{error}"));
         }
-        let replicas: Vec<ReplicaId> = self
-            .with_newest_catalog(|state| {
-                let here = state.replicas().filter(|known| *known.node.as_str() == *node.name);
-                here.map(|known| known.replica).collect()
-            })
-            .unwrap_or_default();
-        self.wiped.lock().extend(replicas);
+        let replicas = self.with_newest_catalog(|state| node.replica_ids(state));
+        self.wiped.lock().extend(replicas.unwrap_or_default());
     }
 
     /// Whether a disk may be lost without breaking a promise: all replicas of all shards are where
     /// they should be, and none of them has already lost its disk.
     pub(crate) fn can_lose_a_disk(&self) -> bool {
-        if self.present_nodes().any(|node| !self.is_healthy(node)) {
+        if !self.unhealthy_nodes().is_empty() {
             return false;
         }
         let wiped = self.wiped.lock().clone();
@@ -232,6 +246,11 @@ impl SimCluster {
             .is_some_and(|running| !running.process.is_paused() && running.probe.lock().ready)
     }
 
+    /// The names of the nodes that are part of the cluster, and not healthy.
+    pub(crate) fn unhealthy_nodes(&self) -> Vec<&str> {
+        self.present_nodes().filter(|node| !self.is_healthy(node)).map(|node| &*node.name).collect()
+    }
+
     /// Inspects the catalog of the member with the highest revision.
     pub(crate) fn with_newest_catalog<R>(
         &self,
@@ -247,23 +266,20 @@ impl SimCluster {
     pub(crate) fn members(&self) -> Vec<(HostName, clew_metastore::Metastore)> {
         let running = self.running.lock();
         let member = |(name, running): (&HostName, &RunningProcess)| {
-            Some((name.clone(), running.metastore()?))
+            Some((name.clone(), running.server()?.metastore()?.clone()))
         };
         running.iter().filter_map(member).collect()
     }
 
-    /// Restarts failed processes, as a supervisor does, and reports panics. With `all`, also
-    /// restarts those that shut down gracefully.
-    pub(crate) async fn supervise(&self, all: bool) {
+    /// Restarts processes that have ended, as a supervisor does, and reports panics.
+    pub(crate) async fn supervise(&self) {
         for node in &self.nodes {
             let Some(running) = self.running(node) else { continue };
-            if let Some(panic) = running.process.panicked() {
-                self.journal.violation("P7", format_args!("{} panicked: {panic}", node.name));
-            }
+            self.report_panic(node, &running);
             let failed = match &running.probe.lock().ended {
                 Some(Err(reason)) => reason.clone(),
-                Some(Ok(())) if all => "it left".to_owned(),
-                Some(Ok(())) | None => continue,
+                Some(Ok(())) => "it left".to_owned(),
+                None => continue,
             };
             self.journal.record(format_args!("{} ended: {failed}", node.name));
             self.crash(node).await;

@@ -44,16 +44,11 @@ impl ClientActors {
         let [(id, false)] = &open[..] else {
             return self.journal.violation("W1", format_args!("a fault has opened {open:?}"));
         };
-        let holder = cluster.with_newest_catalog(|state| {
-            state
-                .leases()
-                .find(|(name, _)| *name == "incidents")
-                .map(|(_, lease)| lease.holder.clone())
+        let watching = cluster.with_newest_catalog(|state| {
+            let (_, lease) = state.leases().find(|(name, _)| *name == "incidents")?;
+            cluster.present_nodes().find(|node| *node.name == *lease.holder.as_str())
         });
-        let watching = holder
-            .flatten()
-            .and_then(|holder| cluster.present_nodes().find(|node| *node.name == *holder.as_str()));
-        let Some(watching) = watching else {
+        let Some(watching) = watching.flatten() else {
             return self.journal.violation("W1", format_args!("no querier watches"));
         };
         cluster.crash(watching).await;
@@ -97,8 +92,7 @@ impl ClientActors {
         cluster.env.store.set_fault_rates(hangs);
         self.send_requests(cluster, (OUTAGE_TENANT, "payments"), now - 3..now + 2, true).await;
         let path = format!("/api/errors?start={}&end={}", now * 60, (now + 2) * 60);
-        let querier = self.pick(&self.queriers);
-        let errors = self.client.get(querier, &path, OUTAGE_TENANT, RESPONSE_TIMEOUT).await;
+        let errors = self.query(OUTAGE_TENANT, &path).await;
         let count = errors.and_then(|errors| errors.json()["groups"][0]["count"].as_f64());
         if count != Some(2.0 * REQUESTS_PER_MINUTE as f64) {
             self.journal.violation("B1", format_args!("the failures in memory count as {count:?}"));

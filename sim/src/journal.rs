@@ -43,6 +43,7 @@ struct EventJournalInner {
     state: Mutex<EventJournalState>,
 }
 
+#[derive(Default)]
 struct EventJournalState {
     hash: u64,
     count: u64,
@@ -53,18 +54,8 @@ struct EventJournalState {
 impl EventJournal {
     /// An empty journal; `print_events` prints every event as it comes.
     pub(crate) fn new(clock: Clock, polls: PollCounter, print_events: bool) -> EventJournal {
-        let state = EventJournalState {
-            hash: FNV_OFFSET_BASIS,
-            count: 0,
-            kept: VecDeque::new(),
-            violations: Vec::new(),
-        };
-        EventJournal(Arc::new(EventJournalInner {
-            clock,
-            polls,
-            print_events,
-            state: Mutex::new(state),
-        }))
+        let state = Mutex::new(EventJournalState { hash: FNV_OFFSET_BASIS, ..Default::default() });
+        EventJournal(Arc::new(EventJournalInner { clock, polls, print_events, state }))
     }
 
     pub(crate) fn record(&self, event: Arguments<'_>) {
@@ -81,7 +72,7 @@ impl EventJournal {
         let at = self.0.clock.monotonic();
         let mut state = self.0.state.lock();
         state.count += 1;
-        HashingWriter(&mut state.hash).write(&self.0.polls.get().to_le_bytes());
+        state.hash = fnv1a(state.hash, &self.0.polls.get().to_le_bytes());
         // Writing into a hash or a text cannot fail.
         if !is_kept && !self.0.print_events {
             let _ = write!(HashingWriter(&mut state.hash), "{} {event}", ElapsedDisplay(at));
@@ -133,15 +124,9 @@ impl EventJournal {
 /// Hashes text with FNV-1a, which gives the same result on every machine.
 struct HashingWriter<'a>(&'a mut u64);
 
-impl HashingWriter<'_> {
-    fn write(&mut self, bytes: &[u8]) {
-        *self.0 = fnv1a(*self.0, bytes);
-    }
-}
-
 impl std::fmt::Write for HashingWriter<'_> {
     fn write_str(&mut self, text: &str) -> std::fmt::Result {
-        self.write(text.as_bytes());
+        *self.0 = fnv1a(*self.0, text.as_bytes());
         Ok(())
     }
 }

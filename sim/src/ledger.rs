@@ -1,7 +1,7 @@
 //! What the clients of a cluster know: what they sent, what was acknowledged, what was deleted, and
 //! what is uncertain. A failed call stays unknown for ever, because it may take effect later.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
@@ -103,10 +103,7 @@ pub(crate) struct SimLedger(Arc<Mutex<SimLedgerState>>);
 #[derive(Default)]
 struct SimLedgerState {
     traces: Vec<LedgerTrace>,
-    by_id: BTreeMap<u128, TraceIndex>,
     groups: Vec<TraceGroup>,
-    /// The group that takes the next trace, by tenant.
-    open: BTreeMap<usize, GroupIndex>,
     /// The group of each trace.
     trace_groups: Vec<GroupIndex>,
 }
@@ -116,32 +113,21 @@ impl SimLedger {
     pub(crate) fn add(&self, trace: LedgerTrace) -> TraceIndex {
         let mut state = self.0.lock();
         let index = state.traces.len();
-        state.by_id.insert(trace.id, index);
         let tenant = trace.tenant;
         state.traces.push(trace);
-        let open = state.open.get(&tenant).copied();
+        let open = state.groups.iter().rposition(|group| group.tenant == tenant);
         let group = open.filter(|group| state.groups[*group].traces.len() < TRACES_PER_GROUP);
         let group = group.unwrap_or_else(|| {
             state.groups.push(TraceGroup { tenant, traces: Vec::new() });
             state.groups.len() - 1
         });
-        state.open.insert(tenant, group);
         state.groups[group].traces.push(index);
         state.trace_groups.push(group);
         index
     }
 
-    /// Records that spans are on their way.
-    pub(crate) fn record_sent(&self, span_refs: &[(TraceIndex, usize)]) {
-        self.set(span_refs, SpanAckState::Unknown);
-    }
-
-    /// Records that spans were acknowledged.
-    pub(crate) fn record_acked(&self, span_refs: &[(TraceIndex, usize)]) {
-        self.set(span_refs, SpanAckState::Acked);
-    }
-
-    fn set(&self, span_refs: &[(TraceIndex, usize)], ack_state: SpanAckState) {
+    /// Records that spans are on their way, or acknowledged. A retry takes no acknowledgement back.
+    pub(crate) fn record_spans(&self, span_refs: &[(TraceIndex, usize)], ack_state: SpanAckState) {
         let mut state = self.0.lock();
         for (trace, span) in span_refs {
             let known = &mut state.traces[*trace].ack_states[*span];
@@ -154,7 +140,7 @@ impl SimLedger {
     }
 
     pub(crate) fn find(&self, id: u128) -> Option<TraceIndex> {
-        self.0.lock().by_id.get(&id).copied()
+        self.0.lock().traces.iter().position(|trace| trace.id == id)
     }
 
     /// How many traces there are.

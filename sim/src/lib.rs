@@ -34,6 +34,7 @@ mod outage;
 mod pins;
 mod quiet_period;
 mod raft_link;
+mod requests;
 mod restore;
 mod run;
 mod sampled_calls;

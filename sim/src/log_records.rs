@@ -6,7 +6,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use clew_runtime::StopToken;
 use futures::future::join_all;
 use parking_lot::Mutex;
@@ -17,6 +16,7 @@ use crate::actors::{ClientActors, RESPONSE_TIMEOUT, SETTLED};
 use crate::http_client::SimHttpResponse;
 use crate::layout::HORIZON;
 use crate::ledger::DeletionState;
+use crate::requests::export_request;
 
 const TENANT: usize = 30;
 
@@ -120,8 +120,7 @@ impl ClientActors {
                 "startTimeUnixNano": trace.time,
                 "endTimeUnixNano": trace.time + 1,
             });
-            let request = json!({"resourceSpans": [{"scopeSpans": [{"spans": [span]}]}]});
-            let is_acked = self.post_with_retries("/v1/traces", &request).await;
+            let is_acked = self.post_with_retries("/v1/traces", &export_request(&[span])).await;
             trace.is_span_in_time = is_acked && clock.monotonic() < began + HORIZON * 5 / 6;
         }
         clock.sleep(self.random_millis(0, 45_000)).await;
@@ -147,12 +146,7 @@ impl ClientActors {
 
     async fn delete_logged_trace(&self, trace: &mut LoggedTrace) {
         self.client.clock.sleep(SETTLED).await;
-        let (path, querier) =
-            (format!("/api/deletions?traceID={}", trace.id), self.pick(&self.queriers));
-        let response =
-            self.client.post_json(querier, &path, TENANT, Bytes::new(), RESPONSE_TIMEOUT).await;
-        let is_done = response.is_some_and(|response| response.status == 200);
-        trace.deletion = if is_done { DeletionState::Done } else { DeletionState::Unknown };
+        trace.deletion = self.request_deletion(TENANT, &format!("traceID={}", trace.id)).await;
         self.read_records(trace).await;
     }
 
@@ -173,8 +167,7 @@ impl ClientActors {
 
     /// Reads a trace, and checks the response if it is complete.
     async fn read_records(&self, trace: &LoggedTrace) -> Option<SimHttpResponse> {
-        let querier = self.pick(&self.queriers);
-        let response = self.client.get(querier, &trace.path(), TENANT, RESPONSE_TIMEOUT).await;
+        let response = self.query(TENANT, &trace.path()).await;
         // Records that were dropped while they waited for a late span are counted, and nothing else.
         let is_expected = |missing: &str| {
             !trace.is_span_in_time && missing.contains("trace_logs_max") && !missing.contains("; ")

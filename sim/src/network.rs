@@ -355,10 +355,7 @@ impl SimNetwork {
         let router = server.router.clone();
         let (network, to, from) = (self.clone(), to.clone(), from.clone());
         let work = server.process.spawn(async move {
-            let answered = match router.oneshot(request).await {
-                Ok(answered) => answered,
-                Err(never) => match never {},
-            };
+            let Ok(answered) = router.oneshot(request).await;
             let (head, mut body) = answered.into_parts();
             if !is_stream {
                 let mut frames = Vec::new();
@@ -421,7 +418,7 @@ impl SimNetwork {
     async fn transmit(&self, from: &HostName, to: &HostName) -> Result<(), BrokenConnection> {
         let lost = self.chance(|rates| rates.lost);
         if lost || self.is_cut(from, to) {
-            let after = KEEP_ALIVE.mul_f64(0.7 + f64::from(self.below(130)) / 100.0);
+            let after = KEEP_ALIVE.mul_f64(0.7 + self.0.rng.below(130) as f64 / 100.0);
             self.0.clock.sleep(after).await;
             return Err(BrokenConnection("keep-alive timed out"));
         }
@@ -447,10 +444,6 @@ impl SimNetwork {
     fn chance(&self, thousandths: impl Fn(&NetworkFaultRates) -> u64) -> bool {
         let wanted = thousandths(&self.0.state.lock().rates);
         wanted > 0 && self.0.rng.below(1_000) < wanted
-    }
-
-    fn below(&self, bound: u64) -> u32 {
-        u32::try_from(self.0.rng.below(bound)).unwrap_or(0)
     }
 
     fn is_cut(&self, from: &HostName, to: &HostName) -> bool {

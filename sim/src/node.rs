@@ -1,15 +1,17 @@
 //! One simulated process: the server that the binary runs, on a simulated platform.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use axum::Router;
 use clew_bucket::Bucket;
 use clew_bucket::simulated::SimulatedStore;
+use clew_catalog::{CatalogState, ReplicaId};
 use clew_net::rpc::ChannelPool;
 use clew_raft::{LogStore, SimulatedDisk};
 use clew_runtime::{
-    Clock, CpuTime, Deps, MemoryBudget, MetricsRegistry, Process, Rng, StopToken, TaskSpawner,
+    CpuTime, Deps, MemoryBudget, MetricsRegistry, Process, Rng, StopToken, TaskSpawner,
 };
 use clew_wiring::{Config, Platform, Role, Server, ShutdownStages, StartupError};
 use parking_lot::Mutex;
@@ -71,6 +73,12 @@ impl SimNode {
         self.roles.contains(&role)
     }
 
+    /// The replica IDs that were issued to it.
+    pub(crate) fn replica_ids(&self, state: &CatalogState) -> BTreeSet<ReplicaId> {
+        let own = state.replicas().filter(|known| *known.node.as_str() == *self.name);
+        own.map(|known| known.replica).collect()
+    }
+
     fn config(&self, env: &NodeEnvironment) -> Config {
         let mut config = env.settings.clone();
         config.roles = self.roles.to_vec();
@@ -115,8 +123,8 @@ impl SimNode {
 /// The state of a process that the simulation can observe.
 #[derive(Default)]
 pub(crate) struct ProcessProbe {
-    pub(crate) server: Option<Arc<Server>>,
-    pub(crate) metrics: Option<MetricsRegistry>,
+    server: Option<Arc<Server>>,
+    metrics: Option<MetricsRegistry>,
     pub(crate) reads: Option<MemoryBudget>,
     pub(crate) ready: bool,
     /// Why it ended by itself.
@@ -128,7 +136,8 @@ pub(crate) struct ProcessProbe {
 pub(crate) struct RunningProcess {
     pub(crate) process: Process,
     pub(crate) probe: Arc<Mutex<ProcessProbe>>,
-    leave: StopToken,
+    /// Starts a graceful shutdown.
+    pub(crate) leave: StopToken,
 }
 
 impl RunningProcess {
@@ -149,17 +158,9 @@ impl RunningProcess {
         running
     }
 
-    pub(crate) fn metastore(&self) -> Option<clew_metastore::Metastore> {
-        self.probe.lock().server.as_ref()?.metastore().cloned()
-    }
-
-    pub(crate) fn ingester(&self) -> Option<clew_ingester::IngesterHandle> {
-        self.probe.lock().server.as_ref()?.ingester().cloned()
-    }
-
-    /// How many replicas stopped because of an error.
-    pub(crate) fn replicas_stopped(&self) -> u64 {
-        self.count("clew_ingester_replicas_stopped_total{cause=\"error\"}")
+    /// `None` until it is built.
+    pub(crate) fn server(&self) -> Option<Arc<Server>> {
+        self.probe.lock().server.clone()
     }
 
     /// The value of a counter or a gauge, 0 if it has none.
@@ -168,25 +169,6 @@ impl RunningProcess {
         let text = text.unwrap_or_default();
         let value = |line: &str| line.strip_prefix(name)?.strip_prefix(' ')?.parse().ok();
         text.lines().find_map(value).unwrap_or(0)
-    }
-
-    /// How many requests this process has combined with others.
-    pub(crate) fn combined_requests(&self) -> u64 {
-        self.count("clew_distributor_combined_requests_total")
-    }
-
-    pub(crate) fn restarted_queries(&self) -> u64 {
-        self.count("clew_querier_restarts_total")
-    }
-
-    /// How many objects and blocks retention has dropped in this process.
-    pub(crate) fn expired_blocks(&self) -> u64 {
-        self.count("clew_compactor_expired_blocks_total")
-    }
-
-    /// Starts a graceful shutdown.
-    pub(crate) fn leave(&self) {
-        self.leave.stop();
     }
 }
 
@@ -225,9 +207,4 @@ async fn run(node: SimNode, env: NodeEnvironment, own: RunningProcess) -> Result
     own.probe.lock().ready = false;
     server.shut_down().await;
     ended
-}
-
-/// The wall clock that clients have.
-pub(crate) fn client_clock(began: tokio::time::Instant) -> Clock {
-    clock(began, ClockSkew::default())
 }

@@ -9,8 +9,7 @@ use crate::chaos::FaultInjector;
 use crate::cluster::SimCluster;
 use crate::counts::CountQuery;
 use crate::layout::HORIZON;
-use crate::ledger::{GroupIndex, SPANS_PER_TRACE, TraceIndex};
-use crate::node::SimNode;
+use crate::ledger::{GroupIndex, SPANS_PER_TRACE};
 
 /// The outage at the end of a run, which costs nothing because no node runs meanwhile.
 const LONG_OUTAGE: Duration = Duration::from_secs(2 * 3_600);
@@ -36,8 +35,7 @@ impl FaultInjector {
 
 impl SimCluster {
     pub(crate) async fn power_cycle(&self, down_for: Duration) {
-        let nodes: Vec<SimNode> = self.present_nodes().cloned().collect();
-        for node in &nodes {
+        for node in self.present_nodes() {
             self.crash(node).await;
         }
         self.clock.sleep(down_for).await;
@@ -50,8 +48,7 @@ impl ClientActors {
     /// the log during the outage for some traces, and arrive after it for others. A third set is
     /// sent whole before it, and again when its filters are no longer recent.
     pub(crate) async fn check_long_outage(&self, cluster: &SimCluster) {
-        let [replayed, queued, repeated]: [Vec<TraceIndex>; 3] =
-            std::array::from_fn(|_| (0..TRACES).map(|_| self.new_trace(TENANT)).collect());
+        let [replayed, queued, repeated] = std::array::from_fn(|_| self.new_traces(TENANT, TRACES));
         let group = self.ledger.trace_group(replayed[0]);
         self.send_spans(TENANT, &replayed, 2..SPANS_PER_TRACE).await;
         self.send_spans(TENANT, &queued, 2..SPANS_PER_TRACE).await;
@@ -73,9 +70,9 @@ impl ClientActors {
     /// Checks the searches and counts of a group, as soon as their responses are complete.
     pub(crate) async fn check_group(&self, group: GroupIndex, cluster: &SimCluster) {
         for _ in 0..ATTEMPTS {
-            cluster.supervise(true).await;
+            cluster.supervise().await;
             let querier = self.pick(&self.queriers);
-            let mut is_complete = cluster.present_nodes().all(|node| cluster.is_healthy(node))
+            let mut is_complete = cluster.unhealthy_nodes().is_empty()
                 && self.check_count(group, CountQuery::Promql, querier).await;
             for kind in 0..QUERY_KINDS {
                 is_complete = is_complete && self.query_group(group, kind, querier).await;

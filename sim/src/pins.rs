@@ -64,37 +64,26 @@ impl ClientActors {
             "startTimeUnixNano": clock.now_unix().0,
             "endTimeUnixNano": clock.now_unix().0 + 1,
         });
-        let body = json!({"resourceSpans": [{"scopeSpans": [{"spans": [span]}]}]}).to_string();
-        let distributor = self.pick(&self.distributors);
-        let sent =
-            self.client.post_json(distributor, "/v1/traces", TENANT, body.into(), RESPONSE_TIMEOUT);
         // A span without an acknowledgement may still arrive after the deletion.
-        let is_acked = sent.await.is_some_and(|response| response.status == 200);
+        let is_acked = self.export(TENANT, &[span]).await.is_some();
         let selector = match number % 3 {
             1 if is_acked => format!("traceID={id}"),
             2 if is_acked => {
                 format!("q={}", percent_encode(&format!("{{ name = `{SPAN_NAME} {number}` }}")))
             }
             _ => {
-                return PinnedTrace {
-                    is_pin_acked: self.pin(&id).await,
-                    id,
-                    deletion: DeletionState::None,
-                };
+                let is_pin_acked = self.pin(&id).await;
+                return PinnedTrace { id, is_pin_acked, deletion: DeletionState::None };
             }
         };
         let was_pinned = number.is_multiple_of(2) && self.pin(&id).await;
         clock.sleep(SETTLED).await;
-        let (path, querier) = (format!("/api/deletions?{selector}"), self.pick(&self.queriers));
-        let (deleted, is_pinned) = futures::join!(
-            self.client.post_json(querier, &path, TENANT, Bytes::new(), RESPONSE_TIMEOUT),
-            async {
-                clock.sleep(self.random_millis(0, 100)).await;
-                self.pin(&id).await
-            },
-        );
-        let is_done = deleted.is_some_and(|response| response.status == 200);
-        let deletion = if is_done { DeletionState::Done } else { DeletionState::Unknown };
+        let racing_pin = async {
+            clock.sleep(self.random_millis(0, 100)).await;
+            self.pin(&id).await
+        };
+        let (deletion, is_pinned) =
+            futures::join!(self.request_deletion(TENANT, &selector), racing_pin);
         PinnedTrace { id, is_pin_acked: was_pinned || is_pinned, deletion }
     }
 
@@ -110,8 +99,7 @@ impl ClientActors {
         let (traces, stored) = (std::mem::take(&mut *ledger.lock()), cluster.env.store.sizes());
         for PinnedTrace { id, is_pin_acked, deletion } in traces {
             let path = format!("/api/v2/traces/{id}");
-            let get =
-                || self.client.get(self.pick(&self.queriers), &path, TENANT, RESPONSE_TIMEOUT);
+            let get = || self.query(TENANT, &path);
             let Some(response) = self.retry_until_complete(&path, get).await else { return };
             let spans = String::from_utf8_lossy(&response.body).matches(SPAN_NAME).count();
             let has_copy = stored.keys().any(|key| key.contains(&id));

@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use clew_catalog::{CatalogState, NodeId, NodeState, SetNodeState};
+use clew_catalog::{CatalogState, NodeId, NodeState};
 use clew_raft::{GroupId, GroupStatus};
 use clew_runtime::MemoryBudget;
 use clew_runtime::memory_budget::{MemoryRefusal, MemoryReservation, new_reservation};
@@ -74,21 +74,17 @@ impl QuietPeriod<'_> {
         if ingesters.len() < INGESTERS_MIN {
             return None;
         }
-        let network = &self.cluster.env.network;
-        for other in ingesters.iter().filter(|other| other.name != node.name) {
-            network.set_cut(&node.name, &other.name, true);
-            network.set_cut(&other.name, &node.name, true);
-        }
+        self.cluster.set_cut(node, &ingesters, true);
         for _ in 0..3 {
             self.write().await;
             self.cluster.clock.sleep(self.cluster.env.settings.ingester.flush.age_max.0 / 2).await;
         }
-        network.restore_links();
+        self.cluster.env.network.restore_links();
         Some(node)
     }
 
     async fn write(&self) -> Vec<TraceIndex> {
-        let traces = Vec::from_iter((0..TRACES).map(|_| self.actors.new_trace(TENANT)));
+        let traces = self.actors.new_traces(TENANT, TRACES);
         self.actors.send_spans(TENANT, &traces, 0..SPANS_PER_TRACE).await;
         traces
     }
@@ -149,12 +145,8 @@ impl QuietPeriod<'_> {
     /// make the reservations, on the budgets of the nodes, because a run has far too few spans.
     async fn check_large_queries(&self) {
         let budget = |role| -> Option<MemoryBudget> {
-            self.cluster
-                .running(self.cluster.nodes_with_role(role).next()?)?
-                .probe
-                .lock()
-                .reads
-                .clone()
+            let node = self.cluster.nodes_with_role(role).next()?;
+            self.cluster.running(node)?.probe.lock().reads.clone()
         };
         let (Some(querier), Some(ingester)) = (budget(Role::Querier), budget(Role::Ingester))
         else {
@@ -198,13 +190,9 @@ impl QuietPeriod<'_> {
         if self.cluster.nodes_with_role(Role::Ingester).count() <= INGESTERS_MIN {
             return;
         }
-        self.chaos
-            .apply_command(|| SetNodeState { node: id.clone(), state: NodeState::Draining })
-            .await;
-        self.wait_until_none("Q2", || {
-            (!self.chaos.is_empty(node)).then(|| format!("{id} is not drained"))
-        })
-        .await;
+        self.chaos.set_node_state(&id, NodeState::Draining).await;
+        let undrained = || (!self.chaos.is_empty(node)).then(|| format!("{id} is not drained"));
+        self.wait_until_none("Q2", undrained).await;
         self.chaos.end_drains().await;
     }
 
@@ -220,8 +208,7 @@ impl QuietPeriod<'_> {
     }
 
     fn replicas(&self, node: &SimNode) -> Vec<GroupStatus> {
-        let server =
-            self.cluster.running(node).and_then(|running| running.probe.lock().server.clone());
+        let server = self.cluster.running(node).and_then(|running| running.server());
         server.and_then(|server| Some(server.host()?.statuses())).unwrap_or_default()
     }
 
@@ -234,7 +221,7 @@ impl QuietPeriod<'_> {
                 return self.actors.journal.violation(rule, format_args!("{problem}"));
             }
             clock.sleep(POLL_INTERVAL).await;
-            self.cluster.supervise(true).await;
+            self.cluster.supervise().await;
         }
     }
 }

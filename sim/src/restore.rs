@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use bytes::Bytes;
 use clew_catalog::{
     BackupKey, CatalogRequest, ResumeRetention, SetSampling, SetTenant, TenantSampling,
     TenantSettings,
@@ -16,10 +15,12 @@ use clew_proto::metastore::v1::{BackupRequest, RestoreRequest};
 use clew_wiring::Role;
 use serde_json::json;
 
-use crate::actors::{ClientActors, RESPONSE_TIMEOUT};
+use crate::actors::ClientActors;
 use crate::cluster::SimCluster;
+use crate::http_client::tenant_name;
 use crate::layout::ClusterLayout;
 use crate::ledger::SAMPLED_TENANT;
+use crate::time::retry;
 
 /// A tenant that nothing else writes for, whose retention is extended after the backup.
 const RETAINED: usize = 38;
@@ -142,20 +143,7 @@ impl RestoreScenario<'_> {
             })
         };
         let spans: Vec<_> = (1..=TRACES).map(span).collect();
-        let body =
-            Bytes::from(json!({"resourceSpans": [{"scopeSpans": [{"spans": spans}]}]}).to_string());
-        self.retry("an acknowledgement", async || {
-            let to = self.actors.pick(&self.actors.distributors);
-            let sent = self.actors.client.post_json(
-                to,
-                "/v1/traces",
-                tenant,
-                body.clone(),
-                RESPONSE_TIMEOUT,
-            );
-            (sent.await?.status == 200).then_some(())
-        })
-        .await
+        self.retry("an acknowledgement", async || self.actors.export(tenant, &spans).await).await
     }
 
     async fn expect_traces(&self, tenant: usize, expected: u64, when: &str) -> Result<(), String> {
@@ -171,9 +159,8 @@ impl RestoreScenario<'_> {
     async fn count_traces(&self, tenant: usize) -> Option<u64> {
         let mut found = 0;
         for number in 1..=TRACES {
-            let querier = self.actors.pick(&self.actors.queriers);
             let path = format!("/api/traces/{}", trace_id(number));
-            let response = self.actors.client.get(querier, &path, tenant, RESPONSE_TIMEOUT).await?;
+            let response = self.actors.query(tenant, &path).await?;
             match response.status {
                 200 if response.partial.is_none() => found += 1,
                 404 if response.partial.is_none() => {}
@@ -199,18 +186,14 @@ impl RestoreScenario<'_> {
         what: &str,
         attempt: impl AsyncFn() -> Option<T>,
     ) -> Result<T, String> {
-        for _ in 0..ATTEMPTS {
-            if let Some(value) = Box::pin(attempt()).await {
-                return Ok(value);
-            }
-            self.cluster.clock.sleep(Duration::from_secs(1)).await;
-        }
-        Err(format!("waited in vain for {what}"))
+        let pause = Duration::from_secs(1);
+        let value = retry(&self.cluster.clock, ATTEMPTS, pause, |_| Box::pin(attempt())).await;
+        value.ok_or_else(|| format!("waited in vain for {what}"))
     }
 }
 
 fn tenant_id(tenant: usize) -> Result<TenantId, String> {
-    TenantId::parse(&format!("tenant-{tenant}")).map_err(|error| error.to_string())
+    TenantId::parse(&tenant_name(tenant)).map_err(|error| error.to_string())
 }
 
 fn trace_id(number: u64) -> String {

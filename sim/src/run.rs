@@ -12,7 +12,6 @@ use clew_raft::GroupOptions;
 use clew_runtime::units::HumanDuration;
 use clew_runtime::{Process, Rng, StopToken};
 use clew_wiring::Role;
-use parking_lot::Mutex;
 
 use crate::actors::{ActorStats, ClientActors, QUERY_KINDS, SpeedUpFlag};
 use crate::chaos::FaultInjector;
@@ -28,13 +27,14 @@ use crate::layout::{ClusterLayout, settings};
 use crate::ledger::{SAMPLED_TENANT, SPANS_PER_TRACE, SimLedger};
 use crate::log_records::{self, LogLedger, has_logs};
 use crate::network::{HostName, SimNetwork};
-use crate::node::{NodeEnvironment, SimNode, client_clock};
+use crate::node::{NodeEnvironment, SimNode};
 use crate::pins::{PinLedger, has_pins};
 use crate::quiet_period::QuietPeriod;
 use crate::restore::{RestoreScenario, has_restore};
 use crate::sampled_calls::has_sampled_calls;
 use crate::skip_indexes::{find_unused_index, has_value_search};
 use crate::slo::has_slo;
+use crate::time::{self, ClockSkew, retry};
 
 /// Without faults, all spans are flushed and their rollups merged after this time.
 const ROLLUPS_MERGED: Duration = Duration::from_secs(35);
@@ -47,7 +47,7 @@ const TENANTS: usize = 2;
 /// always enough in progress when one happens.
 const WRITE_PAUSE_MAX: u64 = 4_800;
 
-/// How often the rules are checked.
+/// How often the rules are checked, and a final query is attempted.
 const STEP: Duration = Duration::from_millis(500);
 
 /// How long a new cluster may take to become ready.
@@ -174,7 +174,7 @@ pub fn run(options: &SimOptions) -> std::io::Result<SimReport> {
 async fn simulate(options: &SimOptions, polls: PollCounter) -> std::io::Result<SimReport> {
     #[allow(clippy::disallowed_methods, reason = "the beginning of virtual time")]
     let began = tokio::time::Instant::now();
-    let clock = client_clock(began);
+    let clock = time::clock(began, ClockSkew::default());
     let rng = Rng::seeded(options.seed);
     let fork = || Rng::seeded(rng.next_u64());
     let journal = EventJournal::new(clock.clone(), polls, options.print_events);
@@ -209,7 +209,7 @@ async fn simulate(options: &SimOptions, polls: PollCounter) -> std::io::Result<S
         actors,
         journal,
         metastore,
-        invariants: InvariantChecker::new(),
+        invariants: InvariantChecker::default(),
         clock,
     };
     let faults = simulation.execute(options, &fork).await;
@@ -246,12 +246,9 @@ impl Simulation {
         for node in self.cluster.present_nodes() {
             self.cluster.start(node);
         }
-        let together = |simulation: &Simulation| {
-            simulation.cluster.present_nodes().all(|n| simulation.cluster.is_healthy(n))
-        };
-        if !self.advance(STARTUP_TIMEOUT, together).await {
-            let late: Vec<&str> = self.unhealthy_nodes().iter().map(|node| &*node.name).collect();
-            self.journal.violation("start", format_args!("not there: {}", late.join(",")));
+        if !self.advance(STARTUP_TIMEOUT, |cluster| cluster.unhealthy_nodes().is_empty()).await {
+            let late = self.cluster.unhealthy_nodes().join(",");
+            self.journal.violation("start", format_args!("not there: {late}"));
             return 0;
         }
         self.journal.record(format_args!("the cluster has come together"));
@@ -273,7 +270,7 @@ impl Simulation {
             journal: self.journal.clone(),
             rng: fork(),
             process: Process::new(fork()),
-            wipes: Arc::new(Mutex::new((0, 0))),
+            wipes: Arc::default(),
             disk_loss_lock: Arc::default(),
             metastore: self.metastore.clone(),
             has_added_shards: Arc::default(),
@@ -336,19 +333,15 @@ impl Simulation {
         faults
     }
 
-    fn unhealthy_nodes(&self) -> Vec<&SimNode> {
-        self.cluster.present_nodes().filter(|node| !self.cluster.is_healthy(node)).collect()
-    }
-
     /// Advances time and checks all invariants at each step, until a violation, `is_enough` or the
     /// end of `time`. Returns whether `is_enough` was met.
-    async fn advance(&mut self, time: Duration, is_enough: impl Fn(&Simulation) -> bool) -> bool {
+    async fn advance(&mut self, time: Duration, is_enough: impl Fn(&SimCluster) -> bool) -> bool {
         let until = self.clock.monotonic() + time;
         while self.clock.monotonic() < until && self.journal.is_clean() {
             self.clock.sleep(STEP).await;
-            self.invariants.check(&self.cluster, &self.journal);
-            self.cluster.supervise(true).await;
-            if is_enough(self) {
+            self.invariants.check(&self.cluster);
+            self.cluster.supervise().await;
+            if is_enough(&self.cluster) {
                 return true;
             }
         }
@@ -357,14 +350,17 @@ impl Simulation {
 
     /// The final checks, after the cluster has healed.
     async fn check_final_state(&mut self, options: &SimOptions, chaos: &FaultInjector) {
-        let late: Vec<&str> = self.unhealthy_nodes().iter().map(|node| &*node.name).collect();
+        let late = self.cluster.unhealthy_nodes();
         if !late.is_empty() {
             self.journal.violation("heal", format_args!("not well: {}", late.join(",")));
             return;
         }
         self.check_all_queries().await;
-        if self.has_dead_objects() {
-            self.advance(SWEEP_TIMEOUT, |simulation| !simulation.has_dead_objects()).await;
+        let is_swept = |cluster: &SimCluster| {
+            cluster.with_newest_catalog(|state| state.dead().next().is_some()) != Some(true)
+        };
+        if !is_swept(&self.cluster) {
+            self.advance(SWEEP_TIMEOUT, is_swept).await;
         }
         self.check_bucket();
         self.check_logs();
@@ -425,47 +421,32 @@ impl Simulation {
 
     /// Every acknowledged span is found once, by every way there is.
     async fn check_all_queries(&self) {
-        let queriers = self.actors.queriers.clone();
-        let querier = |at: usize| queriers[at % queriers.len()].as_str();
-        for index in 0..self.actors.ledger.len() {
-            let mut complete = false;
-            for attempt in 0..FINAL_QUERY_ATTEMPTS {
-                complete = self.actors.check_read(index, querier(index + attempt)).await;
-                if complete {
-                    break;
-                }
-                self.clock.sleep(Duration::from_millis(500)).await;
-            }
-            if !complete {
-                let id = self.actors.ledger.trace(index).hex();
-                self.journal.violation("heal", format_args!("no complete answer for {id}"));
-                return;
+        let Simulation { actors, journal, clock, .. } = self;
+        let querier = |at: usize| actors.queriers[at % actors.queriers.len()].as_str();
+        for index in 0..actors.ledger.len() {
+            let read = |attempt| async move {
+                actors.check_read(index, querier(index + attempt)).await.then_some(())
+            };
+            if retry(clock, FINAL_QUERY_ATTEMPTS, STEP, read).await.is_none() {
+                let id = actors.ledger.trace(index).hex();
+                return journal.violation("heal", format_args!("no complete answer for {id}"));
             }
         }
-        for group in 0..self.actors.ledger.groups() {
-            if self.actors.ledger.group_tenant(group) == SAMPLED_TENANT {
+        for group in 0..actors.ledger.groups() {
+            if actors.ledger.group_tenant(group) == SAMPLED_TENANT {
                 continue;
             }
             for kind in 0..QUERY_KINDS {
-                let mut complete = false;
-                for attempt in 0..FINAL_QUERY_ATTEMPTS {
-                    complete = self.actors.query_group(group, kind, querier(group + attempt)).await;
-                    if complete {
-                        break;
-                    }
-                    self.clock.sleep(Duration::from_millis(500)).await;
-                }
-                if !complete {
+                let ask = |attempt| async move {
+                    actors.query_group(group, kind, querier(group + attempt)).await.then_some(())
+                };
+                if retry(clock, FINAL_QUERY_ATTEMPTS, STEP, ask).await.is_none() {
                     let query = (group, kind);
-                    self.journal.violation("heal", format_args!("no complete answer to {query:?}"));
-                    return;
+                    return journal
+                        .violation("heal", format_args!("no complete answer to {query:?}"));
                 }
             }
         }
-    }
-
-    fn has_dead_objects(&self) -> bool {
-        self.cluster.with_newest_catalog(|state| state.dead().next().is_some()) == Some(true)
     }
 
     /// The bucket holds what the catalog lists and nothing else.
@@ -502,15 +483,8 @@ impl Simulation {
     fn check_logs(&self) {
         for node in self.cluster.nodes_with_role(Role::Ingester) {
             let groups = self.cluster.running(node).and_then(|running| {
-                let server = running.probe.lock().server.clone()?;
-                Some(
-                    server
-                        .log()?
-                        .groups_on_disk()
-                        .ok()?
-                        .len()
-                        .saturating_sub(node.runs(Role::Metastore).into()),
-                )
+                let groups = running.server()?.log()?.groups_on_disk().ok()?;
+                Some(groups.len().saturating_sub(node.runs(Role::Metastore).into()))
             });
             let (groups, entries) = (groups.unwrap_or(0), node.disk.shard_entries());
             if entries > groups * ENTRIES_LEFT_MAX {

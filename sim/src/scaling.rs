@@ -1,11 +1,10 @@
 //! Planned changes to a cluster: nodes join and leave, and shards are added.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use clew_catalog::{
     AddGeneration, CatalogRequest, CatalogState, ForgetNode, ForgetNodeOutcome, NodeState,
-    ReplicaId, SetNodeState,
+    SetNodeState,
 };
 use clew_cluster_client::MetastoreClient;
 use clew_model::ErrorKind;
@@ -42,15 +41,14 @@ impl FaultInjector {
 
     /// A node joins that was not there, with an empty disk.
     async fn join(&self) {
-        let Some(node) = self.pick_node(self.cluster.absent_nodes()) else { return };
+        let Some(node) = self.pick_if_any(&self.cluster.absent_nodes()) else { return };
         self.journal.record(format_args!("{} joins", node.name));
         self.cluster.set_absent(&node, false);
         self.cluster.start(&node);
     }
 
-    fn pick_node(&self, nodes: Vec<SimNode>) -> Option<SimNode> {
-        let at = self.rng.below(u64::try_from(nodes.len()).ok().filter(|count| *count > 0)?);
-        nodes.into_iter().nth(usize::try_from(at).ok()?)
+    fn pick_if_any(&self, nodes: &[SimNode]) -> Option<SimNode> {
+        (!nodes.is_empty()).then(|| self.pick_node(nodes))
     }
 
     /// A node is drained, leaves and is forgotten.
@@ -62,15 +60,14 @@ impl FaultInjector {
         let mut able = may_leave(Role::Ingester, INGESTERS_MIN);
         able.extend(may_leave(Role::Compactor, 1));
         able.retain(|node| !node.runs(Role::Metastore));
-        let Some(node) = self.pick_node(able) else { return };
+        let Some(node) = self.pick_if_any(&able) else { return };
         // One at a time, and never when others are in trouble: a drain needs all that stay.
         if self.down_count() > 0 || self.is_any_draining() {
             return;
         }
         let Ok(id) = NodeId::parse(&node.name) else { return };
         self.journal.record(format_args!("{} is drained", node.name));
-        let drain = || SetNodeState { node: id.clone(), state: NodeState::Draining };
-        if self.apply_command(drain).await.is_none() {
+        if !self.set_node_state(&id, NodeState::Draining).await {
             return;
         }
         for _ in 0..POLLS_MAX {
@@ -79,10 +76,9 @@ impl FaultInjector {
                 break;
             }
         }
-        let stays = || SetNodeState { node: id.clone(), state: NodeState::Active };
         if !self.is_empty(&node) {
             self.journal.record(format_args!("{} stays", node.name));
-            self.apply_command(stays).await;
+            self.set_node_state(&id, NodeState::Active).await;
             return;
         }
         self.cluster.stop(&node).await;
@@ -96,7 +92,7 @@ impl FaultInjector {
             }
             Some(ForgetNodeOutcome::HoldsReplicas) | None => {
                 self.cluster.start(&node);
-                self.apply_command(stays).await;
+                self.set_node_state(&id, NodeState::Active).await;
             }
         }
     }
@@ -109,11 +105,7 @@ impl FaultInjector {
     /// Whether a node has no replicas, and none are assigned to it.
     pub(crate) fn is_empty(&self, node: &SimNode) -> bool {
         let looked = self.cluster.with_newest_catalog(|state| {
-            let own: BTreeSet<ReplicaId> = state
-                .replicas()
-                .filter(|known| *known.node.as_str() == *node.name)
-                .map(|known| known.replica)
-                .collect();
+            let own = node.replica_ids(state);
             state.shard_logs().all(|(_, log)| {
                 let lead = log.lead.iter();
                 let members = lead.flat_map(|lead| lead.voters.iter().chain(&lead.learners));
@@ -136,8 +128,13 @@ impl FaultInjector {
         self.apply_command(|| AddGeneration { after, shard_count }).await;
     }
 
+    /// Returns whether the command was applied.
+    pub(crate) async fn set_node_state(&self, node: &NodeId, state: NodeState) -> bool {
+        self.apply_command(|| SetNodeState { node: node.clone(), state }).await.is_some()
+    }
+
     /// Applies a command to the catalog, with retries.
-    pub(crate) async fn apply_command<R: CatalogRequest>(
+    async fn apply_command<R: CatalogRequest>(
         &self,
         request: impl Fn() -> R,
     ) -> Option<R::Response> {
@@ -163,8 +160,7 @@ impl FaultInjector {
             draining.map(|node| node.node.clone()).collect::<Vec<NodeId>>()
         };
         for node in self.cluster.with_newest_catalog(draining).unwrap_or_default() {
-            self.apply_command(|| SetNodeState { node: node.clone(), state: NodeState::Active })
-                .await;
+            self.set_node_state(&node, NodeState::Active).await;
         }
     }
 }

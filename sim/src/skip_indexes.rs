@@ -4,13 +4,13 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use bytes::Bytes;
 use clew_catalog::{CatalogState, SkipIndexKey, SkipIndexKind};
 use serde_json::{Value, json};
 
-use crate::actors::{ClientActors, RESPONSE_TIMEOUT};
+use crate::actors::ClientActors;
 use crate::cluster::SimCluster;
 use crate::http_client::percent_encode;
+use crate::time::retry;
 
 /// The tenant that sends an order, and nothing else but filler.
 const TENANT: usize = 51;
@@ -66,7 +66,10 @@ impl ClientActors {
                 spans.extend((round == *placed).then(|| self.span(id, "place", ORDER)));
                 spans.extend((round == placed + 1).then(|| self.span(id, "ship", "none")));
             }
-            self.send_json(json!({"resourceSpans": [{"scopeSpans": [{"spans": spans}]}]})).await;
+            let export = |_| self.export(TENANT, &spans);
+            if retry(&cluster.clock, ATTEMPTS, Duration::from_secs(1), export).await.is_none() {
+                self.journal.violation("heal", format_args!("tenant {TENANT} cannot send spans"));
+            }
             cluster.clock.sleep(ROUND).await;
         }
         let placed =
@@ -97,19 +100,5 @@ impl ClientActors {
             "endTimeUnixNano": now.to_string(),
             "attributes": [{"key": "order", "value": {"stringValue": order}}],
         })
-    }
-
-    async fn send_json(&self, request: Value) {
-        let body = Bytes::from(request.to_string());
-        for _ in 0..ATTEMPTS {
-            let to = self.pick(&self.distributors);
-            let sent =
-                self.client.post_json(to, "/v1/traces", TENANT, body.clone(), RESPONSE_TIMEOUT);
-            if sent.await.is_some_and(|response| response.status == 200) {
-                return;
-            }
-            self.client.clock.sleep(Duration::from_secs(1)).await;
-        }
-        self.journal.violation("heal", format_args!("tenant {TENANT} cannot send spans"));
     }
 }

@@ -1,18 +1,14 @@
 //! The parts of a Zipkin span become one span, in any order, with retries, and across flushes (P3).
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
-use bytes::Bytes;
-use clew_wiring::Role;
 use serde_json::{Value, json};
 
 use crate::actors::ClientActors;
 use crate::actors::writer::FLUSHED;
 use crate::cluster::SimCluster;
 use crate::counts::CountQuery;
-use crate::http_client::{SimHttpResponse, percent_encode};
-use crate::node::SimNode;
+use crate::http_client::percent_encode;
 
 /// The tenant that sends parts, and nothing else.
 const TENANT: usize = 8;
@@ -20,10 +16,6 @@ const TRACES: usize = 8;
 
 /// No single part matches this.
 const QUERY: &str = r#"{ name = "get" && status = error && span.user = "ann" }"#;
-
-const ATTEMPTS: usize = 60;
-const PAUSE: Duration = Duration::from_millis(500);
-const TIMEOUT: Duration = Duration::from_secs(10);
 
 impl ClientActors {
     pub(crate) async fn check_span_parts(&self, cluster: &SimCluster) {
@@ -67,35 +59,5 @@ impl ClientActors {
             }
         }
         batches
-    }
-
-    pub(crate) async fn send_zipkin(&self, cluster: &SimCluster, tenant: usize, spans: Vec<Value>) {
-        let ports = cluster.nodes_with_role(Role::Distributor).map(SimNode::zipkin_addr);
-        let ports = Vec::from_iter(ports);
-        let (path, body) = ("/api/v2/spans", Bytes::from(Value::Array(spans).to_string()));
-        let post = || self.client.post_json(self.pick(&ports), path, tenant, body.clone(), TIMEOUT);
-        self.retry_until_complete(path, post).await;
-    }
-
-    pub(crate) async fn read_json(&self, tenant: usize, path: &str) -> Option<Value> {
-        let get = || self.client.get(self.pick(&self.queriers), path, tenant, TIMEOUT);
-        Some(self.retry_until_complete(path, get).await?.json())
-    }
-
-    pub(crate) async fn retry_until_complete<F: Future<Output = Option<SimHttpResponse>>>(
-        &self,
-        path: &str,
-        request: impl Fn() -> F,
-    ) -> Option<SimHttpResponse> {
-        for _ in 0..ATTEMPTS {
-            match request().await {
-                Some(response) if response.status < 300 && response.partial.is_none() => {
-                    return Some(response);
-                }
-                _ => self.client.clock.sleep(PAUSE).await,
-            }
-        }
-        self.journal.violation("heal", format_args!("no complete response to {path}"));
-        None
     }
 }

@@ -12,6 +12,7 @@ use clew_wiring::Role;
 use crate::chaos::FaultInjector;
 use crate::fault_kind::TargetedFault;
 use crate::node::SimNode;
+use crate::time::retry;
 
 /// The interval at which the precondition of a fault is polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -30,13 +31,7 @@ struct ShardReplicas {
 }
 
 impl FaultInjector {
-    /// Injects a targeted fault of a random kind.
-    pub(crate) async fn inject_targeted(&self) {
-        let at = usize::try_from(self.rng.below(TargetedFault::ALL.len() as u64)).unwrap_or(0);
-        self.inject_targeted_kind(TargetedFault::ALL[at]).await;
-    }
-
-    pub(crate) async fn inject_targeted_kind(&self, kind: TargetedFault) {
+    pub(crate) async fn inject_targeted(&self, kind: TargetedFault) {
         match kind {
             TargetedFault::OldLeader => self.resume_stale_leader().await,
             TargetedFault::DiskOfMajority => self.lose_disk_while_replica_lags().await,
@@ -57,8 +52,7 @@ impl FaultInjector {
                 };
                 state.shard_logs().filter_map(led).collect()
             })?;
-        let at = usize::try_from(self.rng.below(shards.len().max(1) as u64)).unwrap_or(0);
-        let (shard, voters) = shards.get(at)?.clone();
+        let (shard, voters) = shards.get(self.random_index(shards.len()))?.clone();
         let names: BTreeSet<String> = self.cluster.with_newest_catalog(|state| {
             let voting = state.replicas().filter(|known| voters.contains(&known.replica));
             voting.map(|known| known.node.to_string()).collect()
@@ -71,17 +65,14 @@ impl FaultInjector {
         }
         let (leaders, others): (Vec<SimNode>, Vec<SimNode>) =
             replicas.into_iter().partition(|node| self.leads(node, shard));
-        match <[SimNode; 1]>::try_from(leaders) {
-            Ok([leader]) => Some(ShardReplicas { shard, leader, others }),
-            Err(_) => None,
-        }
+        let [leader] = <[SimNode; 1]>::try_from(leaders).ok()?;
+        Some(ShardReplicas { shard, leader, others })
     }
 
     /// Whether a node believes that it leads a shard.
     fn leads(&self, node: &SimNode, shard: ShardId) -> bool {
-        let Some(running) = self.cluster.running(node) else { return false };
-        let Some(handle) = running.ingester() else { return false };
-        handle.reports().iter().any(|report| report.shard == shard.0 && report.leads)
+        let reports = self.cluster.replica_reports(node);
+        reports.iter().any(|report| report.shard == shard.0 && report.leads)
     }
 
     fn all_healthy(&self) -> bool {
@@ -90,13 +81,7 @@ impl FaultInjector {
 
     /// Polls `found` until it returns a value, or gives up.
     async fn poll_until<T>(&self, found: impl Fn() -> Option<T>) -> Option<T> {
-        for _ in 0..POLLS_MAX {
-            if let Some(found) = found() {
-                return Some(found);
-            }
-            self.sleep(POLL_INTERVAL).await;
-        }
-        None
+        retry(&self.cluster.clock, POLLS_MAX, POLL_INTERVAL, |_| std::future::ready(found())).await
     }
 
     fn pause_now(&self, node: &SimNode) {
@@ -113,13 +98,6 @@ impl FaultInjector {
         }
     }
 
-    fn set_cut(&self, here: &SimNode, there: &[&SimNode], cut: bool) {
-        for other in there.iter().filter(|other| other.name != here.name) {
-            self.cluster.env.network.set_cut(&here.name, &other.name, cut);
-            self.cluster.env.network.set_cut(&other.name, &here.name, cut);
-        }
-    }
-
     /// A leader is paused until another one has taken over. Then a replica that voted for the new
     /// leader crashes and starts again. The old leader wakes up while the new one is paused, so the
     /// saved vote decides whom the replica follows. Some clients do not know the new leader yet,
@@ -131,7 +109,7 @@ impl FaultInjector {
             return;
         };
         self.journal.record(format_args!("an old leader of shard {}", replicas.shard.0));
-        self.hold_topology_updates(Role::Distributor, true);
+        self.cluster.hold_topology_updates(Role::Distributor, true);
         self.pause_now(&replicas.leader);
         self.sleep(self.random_millis(ELECTED.0, ELECTED.1)).await;
         let (new, voters): (Vec<&SimNode>, Vec<&SimNode>) =
@@ -147,15 +125,7 @@ impl FaultInjector {
             self.resume_now(new);
         }
         self.resume_now(&replicas.leader);
-        self.hold_topology_updates(Role::Distributor, false);
-    }
-
-    /// Holds back or releases topology updates to the first node of a role.
-    fn hold_topology_updates(&self, role: Role, is_held: bool) {
-        let Some(node) = self.cluster.nodes_with_role(role).next() else { return };
-        for member in self.cluster.nodes_with_role(Role::Metastore) {
-            self.cluster.env.network.set_held(&member.name, &node.name, is_held);
-        }
+        self.cluster.hold_topology_updates(Role::Distributor, false);
     }
 
     /// While one replica lags behind, one of the two that have everything loses its disk, and the
@@ -171,7 +141,7 @@ impl FaultInjector {
             replicas.shard.0, lags.name, loses.name
         ));
         let ingesters: Vec<&SimNode> = self.cluster.nodes_with_role(Role::Ingester).collect();
-        self.set_cut(lags, &ingesters, true);
+        self.cluster.set_cut(lags, &ingesters, true);
         self.sleep(self.random_millis(2_000, 6_000)).await;
         // Much may have happened meanwhile.
         let can_lose = self.cluster.can_lose_a_disk();
@@ -181,7 +151,7 @@ impl FaultInjector {
             self.cluster.crash(loses).await;
             self.cluster.wipe(loses);
         }
-        self.set_cut(lags, &ingesters, false);
+        self.cluster.set_cut(lags, &ingesters, false);
         if can_lose {
             self.cluster.start(loses);
             self.sleep(self.random_millis(3_000, 8_000)).await;
@@ -206,7 +176,7 @@ impl FaultInjector {
         let [lags, loses] = &replicas.others[..2] else { return };
         self.journal.record(format_args!("shard {}: {} lags long", replicas.shard.0, lags.name));
         let ingesters: Vec<&SimNode> = self.cluster.nodes_with_role(Role::Ingester).collect();
-        self.set_cut(lags, &ingesters, true);
+        self.cluster.set_cut(lags, &ingesters, true);
         self.sleep(self.random_millis(8_000, 16_000)).await;
         if self.cluster.can_lose_a_disk() {
             self.count_loss(loses);
@@ -215,7 +185,7 @@ impl FaultInjector {
             self.cluster.start(loses);
             self.sleep(self.random_millis(500, 8_000)).await;
         }
-        self.set_cut(lags, &ingesters, false);
+        self.cluster.set_cut(lags, &ingesters, false);
         self.sleep(self.random_millis(100, 3_000)).await;
         self.cluster.crash(lags).await;
         self.cluster.start(lags);
@@ -245,12 +215,12 @@ impl FaultInjector {
         }
         // When it wakes up, it can reach the metastore before it hears of the new leader.
         let ingesters: Vec<&SimNode> = self.cluster.nodes_with_role(Role::Ingester).collect();
-        self.set_cut(&stopped, &ingesters, true);
+        self.cluster.set_cut(&stopped, &ingesters, true);
         self.pause_now(&stopped);
         self.sleep(self.random_millis(4_000, 25_000)).await;
         self.resume_now(&stopped);
         self.sleep(self.random_millis(0, 3_000)).await;
-        self.set_cut(&stopped, &ingesters, false);
+        self.cluster.set_cut(&stopped, &ingesters, false);
     }
 
     /// A compactor is paused in the middle of a job for longer than its lease.
@@ -282,14 +252,14 @@ impl FaultInjector {
         let Some(replicas) = self.poll_until(|| self.pick_shard_replicas()).await else { return };
         self.journal.record(format_args!("{} is cut off from its peers", replicas.leader.name));
         let ingesters: Vec<&SimNode> = self.cluster.nodes_with_role(Role::Ingester).collect();
-        self.set_cut(&replicas.leader, &ingesters, true);
+        self.cluster.set_cut(&replicas.leader, &ingesters, true);
         // One querier learns late of the new leader.
-        self.hold_topology_updates(Role::Querier, true);
+        self.cluster.hold_topology_updates(Role::Querier, true);
         self.speed_up.set(true);
         self.sleep(self.random_millis(3_000, 12_000)).await;
         self.speed_up.set(false);
-        self.hold_topology_updates(Role::Querier, false);
-        self.set_cut(&replicas.leader, &ingesters, false);
+        self.cluster.hold_topology_updates(Role::Querier, false);
+        self.cluster.set_cut(&replicas.leader, &ingesters, false);
     }
 
     /// The bucket is down until several segments of each head are waiting to be flushed.

@@ -62,3 +62,19 @@ impl ThreadClock for ZeroThreadClock {
         Duration::ZERO
     }
 }
+
+/// Makes up to `attempts` numbered attempts until one gives a value, and pauses after each failure.
+pub(crate) async fn retry<T, F: Future<Output = Option<T>>>(
+    clock: &Clock,
+    attempts: usize,
+    pause: Duration,
+    attempt: impl Fn(usize) -> F,
+) -> Option<T> {
+    for number in 0..attempts {
+        if let Some(value) = attempt(number).await {
+            return Some(value);
+        }
+        clock.sleep(pause).await;
+    }
+    None
+}

@@ -57,21 +57,15 @@ impl ClientActors {
                 if self.rng.below(4) == 0 {
                     span_refs.extend((0..SPANS_PER_TRACE).map(|span| (trace, span)));
                     if tenant != SAMPLED_TENANT && self.rng.below(2) == 0 {
-                        open.push((
-                            now + self.random_millis(LATE_RETRY.0, LATE_RETRY.1),
-                            trace,
-                            0..SPANS_PER_TRACE,
-                        ));
+                        let delay = self.random_millis(LATE_RETRY.0, LATE_RETRY.1);
+                        open.push((now + delay, trace, 0..SPANS_PER_TRACE));
                     }
                 } else {
                     span_refs.extend([(trace, 0), (trace, 1)]);
                     // Some second halves come very late.
                     if tenant != SAMPLED_TENANT || self.rng.below(2) == 0 {
-                        open.push((
-                            now + self.random_millis(500, 45_000),
-                            trace,
-                            2..SPANS_PER_TRACE,
-                        ));
+                        let delay = self.random_millis(500, 45_000);
+                        open.push((now + delay, trace, 2..SPANS_PER_TRACE));
                     }
                 }
             }
@@ -113,17 +107,11 @@ impl ClientActors {
     pub(crate) async fn check_resent_counts_once(&self) {
         let tenant = RESENDING_TENANT;
         let trace = self.new_trace(tenant);
-        let span_refs: Vec<_> = (0..SPANS_PER_TRACE).map(|span| (trace, span)).collect();
-        let batch = SpanBatch { number: 0, tenant, body: self.encode(&span_refs), span_refs };
-        self.send(&batch).await;
+        self.send_spans(tenant, &[trace], 0..SPANS_PER_TRACE).await;
         self.client.clock.sleep(FLUSHED).await;
-        self.send(&batch).await;
-        self.check_count(
-            self.ledger.trace_group(trace),
-            CountQuery::Promql,
-            self.pick(&self.queriers),
-        )
-        .await;
+        self.send_spans(tenant, &[trace], 0..SPANS_PER_TRACE).await;
+        let group = self.ledger.trace_group(trace);
+        self.check_count(group, CountQuery::Promql, self.pick(&self.queriers)).await;
     }
 
     /// Sends some spans of each of the traces, which belong to `tenant`, in one request.
@@ -210,14 +198,15 @@ impl ClientActors {
 
     /// As [`ClientActors::send`]. The first attempt goes to `first`, if there is one.
     async fn send_first_to(&self, mut first: Option<&str>, batch: &SpanBatch) {
-        self.ledger.record_sent(&batch.span_refs);
+        self.ledger.record_spans(&batch.span_refs, SpanAckState::Unknown);
+        let post = |to| {
+            let body = batch.body.clone();
+            self.client.post_json(to, "/v1/traces", batch.tenant, body, RESPONSE_TIMEOUT)
+        };
         let attempts = if self.rng.below(20) == 0 { 1 } else { ATTEMPTS };
         for attempt in 1..=attempts {
             let to = first.take().unwrap_or_else(|| self.pick(&self.distributors));
-            let body = batch.body.clone();
-            let sent =
-                self.client.post_json(to, "/v1/traces", batch.tenant, body, RESPONSE_TIMEOUT);
-            let response = sent.await;
+            let response = post(to).await;
             let status = response.as_ref().map_or(0, |response| response.status);
             let number = batch.number;
             self.journal
@@ -228,16 +217,11 @@ impl ClientActors {
                         let text = response.text();
                         self.journal.violation("P1", format_args!("good spans refused: {text}"));
                     }
-                    self.ledger.record_acked(&batch.span_refs);
+                    self.ledger.record_spans(&batch.span_refs, SpanAckState::Acked);
                     self.stats.lock().batches_acked += 1;
                     // A client that has not received the response sends everything again.
                     if self.rng.below(20) == 0 {
-                        let to = self.pick(&self.distributors);
-                        let body = batch.body.clone();
-                        let tenant = batch.tenant;
-                        let sent =
-                            self.client.post_json(to, "/v1/traces", tenant, body, RESPONSE_TIMEOUT);
-                        drop(sent.await);
+                        post(self.pick(&self.distributors)).await;
                     }
                     return;
                 }
