@@ -52,11 +52,7 @@ pub(crate) fn report(cluster_status: &StatusResponse) -> Option<ClusterClocks> {
 
 /// Nanoseconds as seconds.
 pub(crate) fn seconds(nanos: i64) -> f64 {
-    Duration::from_nanos(nanos.unsigned_abs()).as_secs_f64().copysign(if nanos < 0 {
-        -1.0
-    } else {
-        1.0
-    })
+    Duration::from_nanos(nanos.unsigned_abs()).as_secs_f64().copysign(nanos as f64)
 }
 
 /// What an operator confirms by trusting the clock of the leader.

@@ -105,11 +105,6 @@ impl SimulatedDisk {
         state.opened += 1;
     }
 
-    /// Whether nothing was ever written to it.
-    pub fn is_empty(&self) -> bool {
-        self.0.lock().cached.is_empty()
-    }
-
     /// How many log entries of shards it holds.
     pub fn shard_entries(&self) -> usize {
         let (state, metastore) = (self.0.lock(), GroupId::metastore().to_bytes());
@@ -329,6 +324,6 @@ mod tests {
         disk.crash();
         assert_eq!(value(&disk.open()), Some(2));
         disk.wipe();
-        assert!(disk.is_empty());
+        assert!(disk.0.lock().cached.is_empty());
     }
 }

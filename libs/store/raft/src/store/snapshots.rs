@@ -2,8 +2,6 @@
 //! blocks the appends of other groups nor needs one huge value, and switched by a single record, so
 //! that a crash leaves the old one or the new one.
 
-use bytes::Bytes;
-
 use super::keys::{self, MetaKey};
 use super::{LogStore, SyncMode, WriteOp};
 use crate::codec::{self, SnapshotMetaMsg};
@@ -93,13 +91,10 @@ impl LogStore {
         let mut bytes = Vec::new();
         for chunk in 0..record.chunks {
             let key = keys::chunk_key(group, record.generation, chunk);
-            match self.read(|disk| disk.get(keys::SNAPSHOT, &key))? {
-                Some(value) => bytes.extend_from_slice(&value),
-                None => {
-                    let reason = format!("chunk {chunk} is missing");
-                    return Err(RaftGroupError::corrupt("snapshot", reason));
-                }
-            }
+            let missing =
+                || RaftGroupError::corrupt("snapshot", format!("chunk {chunk} is missing"));
+            let value = self.read(|disk| disk.get(keys::SNAPSHOT, &key))?.ok_or_else(missing)?;
+            bytes.extend_from_slice(&value);
         }
         if bytes.len() as u64 != record.bytes || crc32c::crc32c(&bytes) != record.crc32c {
             return Err(RaftGroupError::corrupt("snapshot", "checksum mismatch"));
@@ -108,7 +103,7 @@ impl LogStore {
     }
 
     fn snapshot_record(&self, group: GroupId) -> Result<Option<SnapshotMsg>, RaftGroupError> {
-        let record: Option<Bytes> = self.record(group, MetaKey::Snapshot)?;
+        let record = self.record(group, MetaKey::Snapshot)?;
         record.map(|record| codec::unframe("snapshot record", record)).transpose()
     }
 }

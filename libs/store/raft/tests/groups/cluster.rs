@@ -3,9 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use clew_raft::{
-    GroupId, GroupOptions, GroupSpec, RaftGroup, RaftGroupError, ReplicaId, ShardGroup,
-};
+use clew_raft::{GroupId, GroupOptions, RaftGroup, RaftGroupError, ReplicaId, ShardGroup};
 
 use crate::rig::*;
 
@@ -19,10 +17,8 @@ async fn acknowledged_entries_survive_the_loss_of_the_leader() {
     }
     for round in 0..2 {
         let old = leader(&shards).await;
-        let addr = cluster.nodes.iter().find(|node| node.replica == old.replica()).unwrap();
-        cluster.network.set_cut(&addr.addr, true);
-        let others: Vec<_> =
-            shards.iter().filter(|shard| shard.replica() != old.replica()).cloned().collect();
+        cluster.set_cut(&old, true);
+        let others = all_except(&shards, &old);
         let new = leader(&others).await;
         assert!(new.leadership().borrow().term > 0);
 
@@ -41,7 +37,7 @@ async fn acknowledged_entries_survive_the_loss_of_the_leader() {
             acked.push(append(&others, 100 * round + n).await);
         }
 
-        cluster.network.set_cut(&addr.addr, false);
+        cluster.set_cut(&old, false);
         let last = acked.last().unwrap().index;
         wait_until(&mut old.committed(), |index| *index >= last).await;
         let found = committed_after(&old, 0).await;
@@ -65,17 +61,16 @@ async fn a_leader_without_a_majority_confirms_nothing_and_refuses_more() {
     let options = GroupOptions { proposals_max: 2, ..GroupOptions::default() };
     let shards = cluster.open_shards(&options).await;
     let short = Duration::from_millis(50);
-    let (old, node) = loop {
+    let old = loop {
         let old = leader(&shards).await;
-        let node = cluster.nodes.iter().find(|node| node.replica == old.replica()).unwrap();
-        cluster.network.set_cut(&node.addr, true);
+        cluster.set_cut(&old, true);
         let lost = old.append(payload(0), short).await;
         if lost == Err(RaftGroupError::Unconfirmed { group: SHARD }) {
-            break (old, node);
+            break old;
         }
         // The first election was not over yet.
         assert!(matches!(lost, Err(RaftGroupError::NotLeader { .. })), "{lost:?}");
-        cluster.network.set_cut(&node.addr, false);
+        cluster.set_cut(&old, false);
     };
     let lost = old.append(payload(1), short).await;
     assert_eq!(lost, Err(RaftGroupError::Unconfirmed { group: SHARD }));
@@ -85,10 +80,9 @@ async fn a_leader_without_a_majority_confirms_nothing_and_refuses_more() {
         Err(RaftGroupError::Overloaded { group: SHARD })
     );
 
-    let others: Vec<_> =
-        shards.iter().filter(|shard| shard.replica() != old.replica()).cloned().collect();
+    let others = all_except(&shards, &old);
     let kept = append(&others, 7).await;
-    cluster.network.set_cut(&node.addr, false);
+    cluster.set_cut(&old, false);
     wait_until(&mut old.committed(), |index| *index >= kept.index).await;
     let found = data(&committed_after(&old, 0).await);
     assert_eq!(found, [payload(7)]);
@@ -121,7 +115,6 @@ async fn an_empty_learner_joins_after_a_purge_and_becomes_a_voter() {
     leader(&shards).await.set_voters(&voters).await.unwrap();
     shards.retain(|shard| shard.replica() != left);
 
-    cluster.add_node();
     let (node, spec) = cluster.newcomer(SHARD, &options);
     let learner = node.host.open_shard(spec).await.unwrap();
     let lead = leader(&shards).await;
@@ -148,10 +141,8 @@ async fn an_empty_learner_joins_after_a_purge_and_becomes_a_voter() {
 
     // The new voter counts: with one of the others cut off, the remaining two are a majority.
     let old = leader(&shards[..2]).await;
-    let gone = cluster.nodes.iter().find(|node| node.replica == old.replica()).unwrap();
-    cluster.network.set_cut(&gone.addr, true);
-    let rest: Vec<_> =
-        shards.iter().filter(|shard| shard.replica() != old.replica()).cloned().collect();
+    cluster.set_cut(&old, true);
+    let rest = all_except(&shards, &old);
     let last = append(&rest, 21).await;
     wait_until(&mut learner.committed(), |index| *index >= last.index).await;
     let expected: Vec<_> = (12..=21).map(payload).collect();
@@ -174,7 +165,6 @@ async fn a_newcomer_receives_the_state_machine() {
     }
     eventually(async || leader(&groups).await.purged()).await;
 
-    cluster.add_node();
     let (node, spec) = cluster.newcomer(group, &options);
     let learner = node.host.open(spec, SumMachine::default()).await.unwrap();
     let add =
@@ -232,20 +222,13 @@ async fn an_entry_that_takes_longer_than_a_heartbeat_arrives() {
 /// was removed and restarted with an empty log.
 async fn cluster_with_wiped_replica() -> (RaftTestCluster, ShardGroup, ShardGroup) {
     let mut cluster = RaftTestCluster::new(3);
-    let options = GroupOptions::default();
-    let mut shards = cluster.open_shards(&options).await;
+    let shards = cluster.open_shards(&GroupOptions::default()).await;
     append(&shards, 1).await;
-    let old = leader(&shards).await.replica();
-    let cut = cluster.nodes.iter().find(|node| node.replica == old).unwrap();
-    cluster.network.set_cut(&cut.addr, true);
-    shards.retain(|shard| shard.replica() != old);
-    let (other, gone) = (shards.remove(0), shards.remove(0));
-    gone.shutdown().await;
-    let node = cluster.nodes.iter().find(|node| node.replica == gone.replica()).unwrap();
-    node.host.remove(SHARD).await.unwrap();
-    let spec = GroupSpec { group: SHARD, replica: gone.replica(), bootstrap: None, options };
-    let empty = cluster.restart(gone.replica()).host.open_shard(spec).await.unwrap();
-    (cluster, other, empty)
+    let old = leader(&shards).await;
+    cluster.set_cut(&old, true);
+    let followers = all_except(&shards, &old);
+    let empty = cluster.reopen_empty(&followers[1]).await;
+    (cluster, followers[0].clone(), empty)
 }
 
 /// Before its log was removed, the replica may have acknowledged entries that the candidate lacks.
@@ -266,8 +249,7 @@ async fn a_replica_that_came_back_empty_does_not_vote() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_replica_that_was_taken_back_votes_and_leads() {
     let mut cluster = RaftTestCluster::new(3);
-    let options = GroupOptions::default();
-    let mut shards = cluster.open_shards(&options).await;
+    let mut shards = cluster.open_shards(&GroupOptions::default()).await;
     append(&shards, 1).await;
     let all: BTreeSet<_> = (1..=3).map(ReplicaId).collect();
     let old = leader(&shards).await;
@@ -275,18 +257,12 @@ async fn a_replica_that_was_taken_back_votes_and_leads() {
     let gone = shards.remove(at);
     let without = all.iter().copied().filter(|voter| *voter != gone.replica()).collect();
     old.set_voters(&without).await.unwrap();
-    gone.shutdown().await;
-    let node = cluster.nodes.iter().find(|node| node.replica == gone.replica()).unwrap();
-    node.host.remove(SHARD).await.unwrap();
-    let spec = GroupSpec { group: SHARD, replica: gone.replica(), bootstrap: None, options };
-    let node = cluster.restart(gone.replica());
-    let back = node.host.open_shard(spec).await.unwrap();
-    old.add_learner(node.replica, node.addr.clone()).await.unwrap();
+    let back = cluster.reopen_empty(&gone).await;
+    old.add_learner(back.replica(), cluster.node(back.replica()).addr.clone()).await.unwrap();
     old.set_voters(&all).await.unwrap();
 
     // The re-added replica completes a majority, and accepts a leader transfer.
-    let cut = cluster.nodes.iter().find(|node| node.replica == old.replica()).unwrap();
-    cluster.network.set_cut(&cut.addr, true);
+    cluster.set_cut(&old, true);
     shards.retain(|shard| shard.replica() != old.replica());
     shards.push(back.clone());
     let last = append(&shards, 2).await;
@@ -309,20 +285,18 @@ async fn a_leader_whose_proposal_a_snapshot_has_covered_can_hand_over_again() {
     let shards = cluster.open_shards(&GroupOptions::default()).await;
     append(&shards, 0).await;
     let old = leader(&shards).await;
-    let addr = &cluster.nodes.iter().find(|node| node.replica == old.replica()).unwrap().addr;
-    cluster.network.set_cut(addr, true);
+    cluster.set_cut(&old, true);
     old.append(payload(1), Duration::from_millis(100)).await.unwrap_err();
     assert_eq!(old.status().pending_proposals, 1);
 
-    let others =
-        Vec::from_iter(shards.iter().filter(|shard| shard.replica() != old.replica()).cloned());
+    let others = all_except(&shards, &old);
     append(&others, 2).await;
     let watermark = append(&others, 3).await;
     leader(&others).await.advance_watermark(watermark, TIMEOUT).await.unwrap();
     for shard in &others {
         eventually(async || shard.purged()).await;
     }
-    cluster.network.set_cut(addr, false);
+    cluster.set_cut(&old, false);
     wait_until(&mut old.committed(), |index| *index >= watermark.index).await;
 
     eventually(async || (old.status().pending_proposals == 0).then_some(())).await;

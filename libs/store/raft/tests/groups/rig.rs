@@ -148,18 +148,16 @@ pub(crate) struct TestNetwork {
 const LARGE_BYTES: usize = 100_000;
 
 impl TestNetwork {
+    fn start_host(self: &Arc<Self>, addr: &NodeAddr, path: &Path) -> RaftHost {
+        let link = TestTransport { network: Arc::clone(self), from: addr.clone() };
+        let host = RaftHost::new(open_store(path), Arc::new(link), Deps::system(1));
+        self.hosts.lock().unwrap().insert(addr.clone(), host.clone());
+        host
+    }
+
     /// Makes large messages take a while.
     pub(crate) fn set_slow(&self, delay: Duration) {
         *self.slow.lock().unwrap() = delay;
-    }
-
-    /// Cuts a node off from all others, or joins it again.
-    pub(crate) fn set_cut(&self, addr: &NodeAddr, cut: bool) {
-        let mut all = self.cut.lock().unwrap();
-        match cut {
-            true => all.insert(addr.clone()),
-            false => all.remove(addr),
-        };
     }
 }
 
@@ -216,24 +214,38 @@ impl RaftTestCluster {
         cluster
     }
 
-    pub(crate) fn add_node(&mut self) {
+    fn add_node(&mut self) {
         let replica = ReplicaId(self.nodes.len() as u64 + 1);
         let addr = NodeAddr(format!("node-{}", replica.0));
         let dir = tempfile::tempdir().unwrap();
-        let link = TestTransport { network: Arc::clone(&self.network), from: addr.clone() };
-        let host = RaftHost::new(open_store(dir.path()), Arc::new(link), Deps::system(1));
-        self.network.hosts.lock().unwrap().insert(addr.clone(), host.clone());
+        let host = self.network.start_host(&addr, dir.path());
         self.nodes.push(RaftTestNode { replica, addr, host, dir });
     }
 
-    /// Ends a process, whose groups the caller has shut down, and starts it again on its disk.
-    pub(crate) fn restart(&mut self, replica: ReplicaId) -> &RaftTestNode {
+    pub(crate) fn node(&self, replica: ReplicaId) -> &RaftTestNode {
+        self.nodes.iter().find(|node| node.replica == replica).unwrap()
+    }
+
+    /// Cuts the node of a replica off from all others, or joins it again.
+    pub(crate) fn set_cut(&self, shard: &ShardGroup, cut: bool) {
+        let addr = &self.node(shard.replica()).addr;
+        let mut all = self.network.cut.lock().unwrap();
+        match cut {
+            true => all.insert(addr.clone()),
+            false => all.remove(addr),
+        };
+    }
+
+    /// Removes a replica, restarts its process on the same disk, and opens it with an empty log.
+    pub(crate) async fn reopen_empty(&mut self, shard: &ShardGroup) -> ShardGroup {
+        shard.shutdown().await;
+        let (replica, options) = (shard.replica(), GroupOptions::default());
         let node = self.nodes.iter_mut().find(|node| node.replica == replica).unwrap();
+        node.host.remove(SHARD).await.unwrap();
         node.host.store().close();
-        let link = TestTransport { network: Arc::clone(&self.network), from: node.addr.clone() };
-        node.host = RaftHost::new(open_store(node.dir.path()), Arc::new(link), Deps::system(1));
-        self.network.hosts.lock().unwrap().insert(node.addr.clone(), node.host.clone());
-        node
+        node.host = self.network.start_host(&node.addr, node.dir.path());
+        let spec = GroupSpec { group: SHARD, replica, bootstrap: None, options };
+        node.host.open_shard(spec).await.unwrap()
     }
 
     /// The specs of a new group on all nodes.
@@ -257,12 +269,13 @@ impl RaftTestCluster {
         shards
     }
 
-    /// The newest node, and the spec for a replica on it that waits to be added.
+    /// Adds a node. Returns it, and the spec for a replica on it that waits to be added.
     pub(crate) fn newcomer(
-        &self,
+        &mut self,
         group: GroupId,
         options: &GroupOptions,
     ) -> (&RaftTestNode, GroupSpec) {
+        self.add_node();
         let node = self.nodes.last().unwrap();
         let (replica, options) = (node.replica, options.clone());
         (node, GroupSpec { group, replica, bootstrap: None, options })
@@ -283,6 +296,10 @@ pub(crate) async fn leader<S>(groups: &[RaftGroup<S>]) -> RaftGroup<S> {
         None
     })
     .await
+}
+
+pub(crate) fn all_except(shards: &[ShardGroup], left_out: &ShardGroup) -> Vec<ShardGroup> {
+    shards.iter().filter(|shard| shard.replica() != left_out.replica()).cloned().collect()
 }
 
 /// Appends through the current leader, and retries until that is acknowledged.
