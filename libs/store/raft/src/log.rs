@@ -223,6 +223,9 @@ impl GroupLog {
     /// Deletes the entries after `last`.
     async fn truncate(&self, last: Option<RaftLogId>) -> Result<(), RaftGroupError> {
         let since = last.map_or(0, |last| last.index + 1);
+        if self.last().is_none_or(|stored| stored.index < since) {
+            return Ok(());
+        }
         let start = keys::entry_key(self.group, since);
         let (_, end) = keys::group_range(self.group);
         self.store
