@@ -28,10 +28,10 @@ use clew_traceql::value::Static;
 use self::probe::negation::other_values;
 use self::probe::{ProbePlan, ProbeValues, TermProbe};
 use self::records::{RecordMatch, attribute_match, lookup_resources, lookup_scopes, text_match};
-use self::source::{IndexSource, IndexedTraceInfo};
+use self::source::{IndexSource, IndexedTraceInfo, TermSource};
 use crate::error::BlockError;
 use crate::rowset::row_set::{LookupResult, RowSet};
-use crate::term::{KeyScope, SEVERAL_EVENTS, code, intrinsic, kind_code, status_code};
+use crate::term::{KeyScope, SEVERAL_EVENTS, code, intrinsic};
 
 /// Candidate rows are tested individually if they are at most one in this many.
 pub(crate) const FILTERED_SHARE: u32 = 8;
@@ -92,7 +92,8 @@ fn lookup_attribute(
     match plan {
         ProbePlan::Unknown => Ok(inexact_all_rows(source)),
         ProbePlan::Exists => {
-            let exact = certain && !has_incomparable(source, key.handle)?;
+            let incomparable = probe::scalar_probe(code::PRESENT, &[]);
+            let exact = certain && !has_term(source, key.handle, &incomparable)?;
             Ok(LookupResult { rows: source.key_rows(key.handle)?, exact })
         }
         ProbePlan::Probes(probes) => {
@@ -103,9 +104,10 @@ fn lookup_attribute(
     }
 }
 
-fn has_incomparable(source: &impl IndexSource, key: u32) -> Result<bool, BlockError> {
+/// Whether a key has a term in the range of a probe.
+fn has_term(source: &impl TermSource, key: u32, probe: &TermProbe) -> Result<bool, BlockError> {
     let mut any = false;
-    source.visit_terms(key, Some(&probe::scalar_probe(code::PRESENT, &[])), &mut |_| {
+    source.visit_terms(key, Some(probe), &mut |_| {
         any = true;
         Ok(ControlFlow::Break(()))
     })?;
@@ -226,20 +228,18 @@ fn lookup_intrinsic(
         (Intrinsic::EventName, _) => lookup_intrinsic_key(source, intrinsic::EVENT_NAME, test),
         (Intrinsic::StatusMessage, _) => lookup_status_message(source, test),
         (Intrinsic::Status, ValuePredicate::Equals(Static::Status(status))) => {
-            let probe = probe::scalar_probe(code::STATUS, &[status_code(*status)]);
+            let probe = probe::scalar_probe(code::STATUS, &[*status as u8]);
             probe_terms(source, intrinsic::STATUS, &[probe])
         }
         (Intrinsic::Kind, ValuePredicate::Equals(Static::Kind(kind))) => {
-            let probe = probe::scalar_probe(code::KIND, &[kind_code(*kind)]);
+            let probe = probe::scalar_probe(code::KIND, &[*kind as u8]);
             probe_terms(source, intrinsic::KIND, &[probe])
         }
-        (Intrinsic::Status, ValuePredicate::NotEquals(Static::Status(status))) => probe_terms(
-            source,
-            intrinsic::STATUS,
-            &other_values(code::STATUS, &[status_code(*status)]),
-        ),
+        (Intrinsic::Status, ValuePredicate::NotEquals(Static::Status(status))) => {
+            probe_terms(source, intrinsic::STATUS, &other_values(code::STATUS, &[*status as u8]))
+        }
         (Intrinsic::Kind, ValuePredicate::NotEquals(Static::Kind(kind))) => {
-            probe_terms(source, intrinsic::KIND, &other_values(code::KIND, &[kind_code(*kind)]))
+            probe_terms(source, intrinsic::KIND, &other_values(code::KIND, &[*kind as u8]))
         }
         (Intrinsic::Duration, _) => Ok(lookup_duration(source, test)),
         (Intrinsic::InstrumentationName, _) => lookup_scopes(source, test, |message, plan| {
@@ -255,16 +255,10 @@ fn lookup_intrinsic(
         (Intrinsic::LinkTraceId, ValuePredicate::Equals(Static::String(text))) => {
             Ok(lookup_links(source, text).unwrap_or_else(|| inexact_all_rows(source)))
         }
-        (Intrinsic::RootName, _) => {
+        (Intrinsic::RootName | Intrinsic::RootService, _) => {
             let plan = probe::plan_probes(test);
             lookup_traces(source, |info| {
-                info.root.is_none_or(|(name, _)| text_match(&plan, name) != RecordMatch::No)
-            })
-        }
-        (Intrinsic::RootService, _) => {
-            let plan = probe::plan_probes(test);
-            lookup_traces(source, |info| {
-                info.root.is_none_or(|(_, service)| text_match(&plan, service) != RecordMatch::No)
+                info.root_field(field).is_none_or(|text| text_match(&plan, text) != RecordMatch::No)
             })
         }
         (Intrinsic::TraceDuration, _) => lookup_trace_duration(source, test),
@@ -361,17 +355,13 @@ fn lookup_nested_set_parent(
 ) -> Result<LookupResult, BlockError> {
     let bounds = number_bounds(test).map(|(low, high)| probe::int_bounds(low, high));
     match bounds {
-        Some(Some((low, high, _))) if high < 0 => {
-            if (low..=high).contains(&-1) {
-                let root = probe::scalar_probe(code::BOOL, &[1]);
-                let mut found = probe_terms(source, intrinsic::ROOT, &[root])?;
-                source.retain_roots(&mut found.rows);
-                Ok(found)
-            } else {
-                Ok(LookupResult::from_exact(RowSet::new()))
-            }
+        Some(Some((_, -1, _))) => {
+            let root = probe::scalar_probe(code::BOOL, &[1]);
+            let mut found = probe_terms(source, intrinsic::ROOT, &[root])?;
+            source.retain_roots(&mut found.rows);
+            Ok(found)
         }
-        Some(None) => Ok(LookupResult::from_exact(RowSet::new())),
+        Some(None | Some((_, ..-1, _))) => Ok(LookupResult::from_exact(RowSet::new())),
         _ => Ok(inexact_all_rows(source)),
     }
 }

@@ -274,27 +274,6 @@ pub(crate) const fn kind_byte(kind: i32) -> u8 {
     }
 }
 
-/// The indexed byte of a TraceQL status.
-pub(crate) const fn status_code(status: SpanStatus) -> u8 {
-    match status {
-        SpanStatus::Unset => 0,
-        SpanStatus::Ok => 1,
-        SpanStatus::Error => 2,
-    }
-}
-
-/// The indexed byte of a TraceQL kind.
-pub(crate) const fn kind_code(kind: SpanKind) -> u8 {
-    match kind {
-        SpanKind::Unspecified => 0,
-        SpanKind::Internal => 1,
-        SpanKind::Server => 2,
-        SpanKind::Client => 3,
-        SpanKind::Producer => 4,
-        SpanKind::Consumer => 5,
-    }
-}
-
 /// The result of decoding a term.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum DecodedTerm {
@@ -315,21 +294,8 @@ pub(crate) fn decode(type_code: u8, bytes: &[u8]) -> Option<DecodedTerm> {
         code::BOOL => Static::Bool(*bytes.first()? != 0),
         code::INT => Static::Int(decode_int(bytes.try_into().ok()?)),
         code::FLOAT => Static::Float(decode_float(bytes.try_into().ok()?)),
-        code::STATUS => Static::Status(match bytes.first()? {
-            0 => SpanStatus::Unset,
-            1 => SpanStatus::Ok,
-            2 => SpanStatus::Error,
-            _ => return None,
-        }),
-        code::KIND => Static::Kind(match bytes.first()? {
-            0 => SpanKind::Unspecified,
-            1 => SpanKind::Internal,
-            2 => SpanKind::Server,
-            3 => SpanKind::Client,
-            4 => SpanKind::Producer,
-            5 => SpanKind::Consumer,
-            _ => return None,
-        }),
+        code::STATUS => Static::Status(*SpanStatus::ALL.get(usize::from(*bytes.first()?))?),
+        code::KIND => Static::Kind(*SpanKind::ALL.get(usize::from(*bytes.first()?))?),
         _ => return None,
     };
     Some(DecodedTerm::Value(value))

@@ -21,6 +21,7 @@ mod write;
 
 pub(crate) use self::directory::TextDirectory;
 pub use self::pattern::TextPattern;
+pub(crate) use self::query::is_wildcard;
 pub(crate) use self::searcher::{TextSearcher, TextTerms};
 pub(crate) use self::template::{KeyTemplates, TemplateBudget};
 pub(crate) use self::write::{TextIndexWriter, TextSections};

@@ -357,22 +357,6 @@ impl RollupBuilder {
         });
     }
 
-    /// Counts how long a message waited for its consumer.
-    fn count_queue_time(&mut self, producer: &RollupSpan, consumer: &RollupSpan) {
-        if self.is_selected(SeriesFamily::Calls) {
-            let series = InternedSeries::Call {
-                client: producer.service,
-                server: consumer.service,
-                connection: ConnectionType::Messaging,
-                side: CallSide::Queue,
-                dimensions: self.call_dimensions(consumer),
-                timing: SeriesTiming::Once,
-            };
-            let waited = consumer.start.saturating_sub(producer.end());
-            self.count(consumer.start, producer.service, series, waited, false, 0);
-        }
-    }
-
     pub(crate) fn resolve_text(&self, number: StringId) -> &Arc<str> {
         &self.texts[number.0]
     }

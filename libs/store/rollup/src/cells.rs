@@ -46,6 +46,10 @@ impl SeriesCells {
         self.series().iter().copied().zip(&self.stats)
     }
 
+    pub(crate) fn iter_mut(&mut self) -> impl Iterator<Item = (u32, &mut SeriesStats)> {
+        self.series.all().iter().copied().zip(&mut self.stats)
+    }
+
     pub(crate) fn all_stats_mut(&mut self) -> &mut [SeriesStats] {
         &mut self.stats
     }

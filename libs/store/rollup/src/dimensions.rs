@@ -41,6 +41,10 @@ impl Dimensions {
                 put_entry(&mut text, scope, name, &value);
             }
         }
+        Dimensions::from_entries(text, weight)
+    }
+
+    fn from_entries(mut text: String, weight: f64) -> Dimensions {
         if weight != 1.0 {
             put_weight(&mut text, &weight.to_string());
         }
@@ -88,11 +92,7 @@ impl Dimensions {
 
     /// The same dimensions with another sampling weight.
     pub(crate) fn with_weight(&self, weight: f64) -> Dimensions {
-        let (mut text, _) = split_weight(&self.0);
-        if weight != 1.0 {
-            put_weight(&mut text, &weight.to_string());
-        }
-        Dimensions(text.into())
+        Dimensions::from_entries(split_weight(&self.0).0, weight)
     }
 
     /// The memory of its names and values.

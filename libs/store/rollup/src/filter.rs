@@ -76,21 +76,13 @@ impl RollupSeries {
                 NamePrecision::Overflow => FieldKnowledge::Unknown,
             },
             ScopedField::Intrinsic(Intrinsic::Kind) => {
-                FieldKnowledge::Exact(Static::Kind(match kind {
-                    1 => SpanKind::Internal,
-                    2 => SpanKind::Server,
-                    3 => SpanKind::Client,
-                    4 => SpanKind::Producer,
-                    5 => SpanKind::Consumer,
-                    _ => SpanKind::Unspecified,
-                }))
+                let kind = SpanKind::ALL.get(usize::from(*kind)).unwrap_or(&SpanKind::Unspecified);
+                FieldKnowledge::Exact(Static::Kind(*kind))
             }
             ScopedField::Intrinsic(Intrinsic::Status) => {
-                FieldKnowledge::Exact(Static::Status(match status {
-                    1 => SpanStatus::Ok,
-                    2 => SpanStatus::Error,
-                    _ => SpanStatus::Unset,
-                }))
+                let status =
+                    SpanStatus::ALL.get(usize::from(*status)).unwrap_or(&SpanStatus::Unset);
+                FieldKnowledge::Exact(Static::Status(*status))
             }
             ScopedField::Intrinsic(_) => FieldKnowledge::Unknown,
         }

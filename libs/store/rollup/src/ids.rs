@@ -126,7 +126,7 @@ fn is_version(token: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Rollup, RollupOptions, RollupParent, RollupSpan};
+    use crate::{Rollup, RollupOptions, RollupSpan};
 
     #[test]
     fn words_that_look_like_ids_are_replaced() {
@@ -187,22 +187,9 @@ mod tests {
             .with_options(RollupOptions { replace_ids: replaces_ids, ..RollupOptions::DEFAULT });
         for name in ["GET /user/8123", "GET /user/77"] {
             let (service, name) = (builder.service("shop 24", ""), builder.operation(name));
-            let (kind, status, parent) = (2, 0, RollupParent::Root);
-            let (start, nanos, bytes, peer) = (7, 1000, 100, None);
-            let span = RollupSpan {
-                service,
-                name,
-                kind,
-                status,
-                start,
-                nanos,
-                bytes,
-                parent,
-                peer,
-                dimensions: None,
-                traits: Default::default(),
-            };
-            builder.add_trace(&[span]);
+            let span =
+                RollupSpan { kind: 2, start: 7, nanos: 1000, bytes: 100, ..Default::default() };
+            builder.add_trace(&[RollupSpan { service, name, ..span }]);
         }
         builder.take()
     }

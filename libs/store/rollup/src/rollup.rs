@@ -227,11 +227,9 @@ impl Rollup {
     }
 
     fn remove_histograms(&mut self, is_dropped: &[bool]) {
-        for cells in self.minutes.values_mut() {
-            for (series, stats) in cells.series().to_vec().into_iter().zip(cells.all_stats_mut()) {
-                if is_dropped[series as usize] {
-                    stats.durations = DurationHistogram::count_only(stats.count);
-                }
+        for (series, stats) in self.minutes.values_mut().flat_map(SeriesCells::iter_mut) {
+            if is_dropped[series as usize] {
+                stats.durations = DurationHistogram::count_only(stats.count);
             }
         }
     }
@@ -245,12 +243,9 @@ impl Rollup {
             _ => Some(key),
         });
         let keys = self.keys.all();
-        for cells in self.minutes.values_mut() {
-            for (series, stats) in cells.series().to_vec().into_iter().zip(cells.all_stats_mut()) {
-                if matches!(keys[series as usize].shape, SeriesShape::Own(_) | SeriesShape::Gap(_))
-                {
-                    coarsener.coarsen(&mut stats.durations);
-                }
+        for (series, stats) in self.minutes.values_mut().flat_map(SeriesCells::iter_mut) {
+            if matches!(keys[series as usize].shape, SeriesShape::Own(_) | SeriesShape::Gap(_)) {
+                coarsener.coarsen(&mut stats.durations);
             }
         }
     }

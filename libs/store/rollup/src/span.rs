@@ -6,16 +6,17 @@ use clew_model::semconv::SpanPurpose;
 use crate::series::ConnectionType;
 
 /// The number that a [`RollupBuilder`](crate::RollupBuilder) gives to a string.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct StringId(pub(crate) u32);
 
 /// The number that a [`RollupBuilder`](crate::RollupBuilder) gives to a service.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct ServiceId(pub(crate) u32);
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum RollupParent {
     /// The span has no parent.
+    #[default]
     Root,
     /// The parent did not arrive.
     Missing,
@@ -44,7 +45,7 @@ pub struct SpanTraits {
 }
 
 /// The properties of a span that rollups depend on.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct RollupSpan {
     pub service: ServiceId,
     pub name: StringId,
@@ -106,13 +107,17 @@ impl RollupSpan {
 /// No search for an ancestor goes further. This also ends cycles.
 const ANCESTORS_MAX: usize = 64;
 
-/// The positions of the spans above one, from its parent on.
-pub(crate) fn ancestors(spans: &[RollupSpan], at: usize) -> impl Iterator<Item = usize> {
-    let parent = move |at: &usize| match spans[*at].parent {
+#[inline]
+pub(crate) fn parent_of(spans: &[RollupSpan], at: usize) -> Option<usize> {
+    match spans[at].parent {
         RollupParent::Span(parent) => Some(parent as usize).filter(|at| *at < spans.len()),
         RollupParent::Root | RollupParent::Missing => None,
-    };
-    std::iter::successors(parent(&at), parent).take(ANCESTORS_MAX)
+    }
+}
+
+/// The positions of the spans above one, from its parent on.
+pub(crate) fn ancestors(spans: &[RollupSpan], at: usize) -> impl Iterator<Item = usize> {
+    std::iter::successors(parent_of(spans, at), |at| parent_of(spans, *at)).take(ANCESTORS_MAX)
 }
 
 pub(crate) const INTERNAL: u8 = number(kind::INTERNAL);

@@ -15,7 +15,7 @@ impl Rollup {
         let same: Vec<Option<u32>> = keys.iter().map(|key| self.keys.find(key)).collect();
         for (minute, cells) in &mut other.minutes {
             let Some(own) = self.minutes.get_mut(minute) else { continue };
-            for (series, stats) in cells.series().to_vec().into_iter().zip(cells.all_stats_mut()) {
+            for (series, stats) in cells.iter_mut() {
                 let known = same[series as usize].and_then(|same| own.get_mut(same));
                 if let Some(known) = known.filter(|known| **known == *stats)
                     && known.exemplars.as_slice() == stats.exemplars.as_slice()
@@ -67,7 +67,7 @@ impl Rollup {
         for (minute, cells) in &mut part.minutes {
             let Some(own) = self.minutes.get_mut(minute) else { continue };
             let (mut renamed, mut imbalances) = (Vec::new(), Vec::new());
-            for (series, rest) in cells.series().to_vec().into_iter().zip(cells.all_stats_mut()) {
+            for (series, rest) in cells.iter_mut() {
                 let (key, mut imbalance) = (&keys[series as usize], StatsImbalance::default());
                 if let Some(stats) = same[series as usize].and_then(|same| own.get_mut(same)) {
                     stats.cancel(rest, &mut imbalance);

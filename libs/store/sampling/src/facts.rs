@@ -6,6 +6,7 @@
 use clew_model::TraceSummary;
 use clew_traceql::ast::{Pipeline, PipelineStage, QueryBody, SpansetExpr, SpansetOp};
 use clew_traceql::plan::Intrinsic;
+use clew_traceql::value::compare;
 use clew_traceql::{CompareOp, FieldExpr, FieldRef, Query, SpanStatus, Static};
 
 /// The summary of a whole trace.
@@ -116,16 +117,9 @@ fn match_comparison(
         (Intrinsic::Status, CompareOp::Eq, Static::Status(SpanStatus::Error)) => {
             Some(FilterMatch { matches: facts.errors, is_uniform: !facts.errors })
         }
-        (Intrinsic::TraceDuration, _, Static::Duration(limit)) => {
-            let duration = i64::try_from(facts.duration).unwrap_or(i64::MAX);
-            trace_level(match op {
-                CompareOp::Eq => duration == *limit,
-                CompareOp::Ne => duration != *limit,
-                CompareOp::Lt => duration < *limit,
-                CompareOp::Le => duration <= *limit,
-                CompareOp::Gt => duration > *limit,
-                CompareOp::Ge => duration >= *limit,
-            })
+        (Intrinsic::TraceDuration, _, Static::Duration(_)) => {
+            let duration = Static::Duration(i64::try_from(facts.duration).unwrap_or(i64::MAX));
+            trace_level(compare(op, &duration, value)?)
         }
         // No span takes longer than its trace.
         (Intrinsic::Duration, CompareOp::Gt | CompareOp::Ge, Static::Duration(limit)) => {

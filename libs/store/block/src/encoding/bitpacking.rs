@@ -71,7 +71,8 @@ fn put_bits(out: &mut Vec<u8>, block: impl Iterator<Item = u64>, width: u32) {
 pub(crate) fn put_varying_bits(out: &mut Vec<u8>, values: impl Iterator<Item = (u64, u32)>) {
     let mut pending = 0u128;
     let mut filled = 0;
-    for (value, width) in values {
+    // Unlike a `for` loop, this runs nested iterators as nested loops.
+    values.for_each(|(value, width)| {
         pending |= u128::from(value) << filled;
         filled += width;
         if filled >= 64 {
@@ -79,7 +80,7 @@ pub(crate) fn put_varying_bits(out: &mut Vec<u8>, values: impl Iterator<Item = (
             pending >>= 64;
             filled -= 64;
         }
-    }
+    });
     out.extend_from_slice(&pending.to_le_bytes()[..filled.div_ceil(8) as usize]);
 }
 

@@ -3,7 +3,7 @@
 //! Every key is probed, even if parts of the index turn out to be missing, so that one pass
 //! discovers all of them and they are read together.
 
-use std::ops::{Bound, ControlFlow};
+use std::ops::ControlFlow;
 
 use clew_model::otlp::KeyValueView;
 use clew_model::otlp::view::{ScopeView, resource_attributes};
@@ -13,7 +13,7 @@ use clew_traceql::plan::{
 };
 use clew_traceql::{Phrase, WILDCARD};
 
-use super::probe::{ProbePlan, ProbeValues, TermProbe, plan_probes, scalar_probe};
+use super::probe::{ProbePlan, ProbeValues, TermProbe, plan_probes};
 use super::records::{RecordMatch, candidate_rows, term_match};
 use super::source::{IndexSource, RecordKind};
 use super::{inexact_all_rows, probe_terms};
@@ -127,8 +127,7 @@ fn compound_rows(source: &impl IndexSource, key: u32) -> Result<RowSet, BlockErr
     let elements = [code::STRING, code::LONG_STRING, code::BOOL, code::INT, code::FLOAT];
     let mut rows = RowSet::new();
     for code in elements.map(|code| code | code::ARRAY).into_iter().chain([code::PRESENT]) {
-        let values = ProbeValues::Between(Bound::Unbounded, Bound::Unbounded);
-        let probe = TermProbe { values, ..scalar_probe(code, &[]) };
+        let probe = TermProbe::new(code, ProbeValues::ALL, true);
         source.visit_terms(key, Some(&probe), &mut |term| {
             source.add_rows(&term.address, &mut rows).map(ControlFlow::Continue)
         })?;

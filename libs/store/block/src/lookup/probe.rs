@@ -76,6 +76,11 @@ impl TermProbe {
 impl ProbeValues {
     pub(crate) const ALL: ProbeValues = ProbeValues::Between(Bound::Unbounded, Bound::Unbounded);
 
+    /// The numbers from `low` to `high`, inclusive.
+    fn words(low: [u8; 8], high: [u8; 8]) -> ProbeValues {
+        ProbeValues::Between(Bound::Included(low.to_vec()), Bound::Included(high.to_vec()))
+    }
+
     /// Whether it is `> ""` or wider, the normal form of patterns such as `.+`.
     pub(crate) fn has_every_nonempty_text(&self) -> bool {
         match self {
@@ -132,7 +137,7 @@ pub(crate) fn plan_probes(test: &ValuePredicate) -> ProbePlan {
         ValuePredicate::Equals(Static::Status(_) | Static::Kind(_)) => {}
         ValuePredicate::Equals(Static::Nil | Static::Array(_)) => return ProbePlan::Unknown,
         ValuePredicate::NumberRange(low, high) => {
-            if [low, high].into_iter().any(|bound| is_nan(*bound)) {
+            if bound_numbers(*low, *high).any(f64::is_nan) {
                 return ProbePlan::Unknown;
             }
             probe_int_range(&mut probes, *low, *high);
@@ -176,10 +181,8 @@ fn probe_equal_int(probes: &mut ProbeCollector, number: i64) {
         probes.add(code::FLOAT, ProbeValues::One(encode_float(double).to_vec()), true);
     } else {
         probe_near_int(probes, number);
-        let range = ProbeValues::Between(
-            Bound::Included(encode_float(double.next_down()).to_vec()),
-            Bound::Included(encode_float(double.next_up()).to_vec()),
-        );
+        let range =
+            ProbeValues::words(encode_float(double.next_down()), encode_float(double.next_up()));
         probes.add(code::FLOAT, range, false);
     }
 }
@@ -198,16 +201,17 @@ fn probe_equal_float(probes: &mut ProbeCollector, number: f64) {
 }
 
 fn probe_near_int(probes: &mut ProbeCollector, number: i64) {
-    let low = encode_int(number.saturating_sub(ROUNDING)).to_vec();
-    let high = encode_int(number.saturating_add(ROUNDING)).to_vec();
-    probes.add(code::INT, ProbeValues::Between(Bound::Included(low), Bound::Included(high)), false);
+    let low = encode_int(number.saturating_sub(ROUNDING));
+    let high = encode_int(number.saturating_add(ROUNDING));
+    probes.add(code::INT, ProbeValues::words(low, high), false);
 }
 
-const fn is_nan(bound: Bound<f64>) -> bool {
-    match bound {
-        Bound::Unbounded => false,
-        Bound::Included(number) | Bound::Excluded(number) => number.is_nan(),
-    }
+/// The numbers of those bounds that have one.
+fn bound_numbers(low: Bound<f64>, high: Bound<f64>) -> impl Iterator<Item = f64> {
+    [low, high].into_iter().filter_map(|bound| match bound {
+        Bound::Unbounded => None,
+        Bound::Included(number) | Bound::Excluded(number) => Some(number),
+    })
 }
 
 /// The smallest and the largest integer that can lie within the bounds, and whether all between
@@ -235,27 +239,19 @@ pub(crate) fn int_bounds(low: Bound<f64>, high: Bound<f64>) -> Option<(i64, i64,
 
 fn probe_int_range(probes: &mut ProbeCollector, low: Bound<f64>, high: Bound<f64>) {
     if let Some((smallest, largest, exact)) = int_bounds(low, high) {
-        let range = ProbeValues::Between(
-            Bound::Included(encode_int(smallest).to_vec()),
-            Bound::Included(encode_int(largest).to_vec()),
-        );
-        probes.add(code::INT, range, exact);
+        probes.add(code::INT, ProbeValues::words(encode_int(smallest), encode_int(largest)), exact);
     }
 }
 
 fn probe_float_range(probes: &mut ProbeCollector, low: Bound<f64>, high: Bound<f64>) {
     let encode = |bound: Bound<f64>, open: f64| match bound {
         Bound::Unbounded => Bound::Included(encode_float(open).to_vec()),
-        Bound::Included(number) => Bound::Included(encode_float(number).to_vec()),
-        Bound::Excluded(number) => Bound::Excluded(encode_float(number).to_vec()),
+        bound => bound.map(|number| encode_float(number).to_vec()),
     };
     let range = ProbeValues::Between(encode(low, f64::NEG_INFINITY), encode(high, f64::INFINITY));
     // A bound beyond the exact range may be a rounded literal, or an exclusive bound made
     // inclusive.
-    let exact = [low, high].into_iter().all(|bound| match bound {
-        Bound::Unbounded => true,
-        Bound::Included(number) | Bound::Excluded(number) => number.abs() < EXACT_MAX,
-    });
+    let exact = bound_numbers(low, high).all(|number| number.abs() < EXACT_MAX);
     probes.add(code::FLOAT, range, exact);
 }
 

@@ -114,16 +114,10 @@ fn visit_key(
     test: Option<&ValuePredicate>,
     visit: &mut ValueVisitor<'_>,
 ) -> Result<RowSet, BlockError> {
-    let restrict = |mut rows: RowSet| {
-        if let Some(within) = within {
-            rows.intersect(within);
-        }
-        rows
-    };
     if key.repeated {
-        return Ok(restrict(source.key_rows(key.handle)?));
+        return Ok(source.key_rows(key.handle)?.restricted_to(within));
     }
-    let mut unknown = restrict(source.rare_text_rows(key.handle)?);
+    let mut unknown = source.rare_text_rows(key.handle)?.restricted_to(within);
     let selector = within.map(RowSelector::new);
     let mut take = |term: &TermRef<'_>| {
         let value = match decode(term.code, term.value) {
@@ -193,7 +187,7 @@ impl RowSelector<'_> {
     }
 }
 
-fn invalid_term_error() -> BlockError {
+pub(super) fn invalid_term_error() -> BlockError {
     BlockError::corrupt("index", "a term is not a value")
 }
 

@@ -4,6 +4,7 @@
 use std::ops::{ControlFlow, Range};
 
 use clew_model::TraceId;
+use clew_traceql::plan::Intrinsic;
 
 use super::probe::TermProbe;
 use crate::error::BlockError;
@@ -49,6 +50,13 @@ pub(crate) struct IndexedTraceInfo<'a> {
     pub(crate) root: Option<(&'a str, &'a str)>,
     /// The trace is split, so other fragments may change these values.
     pub(crate) uncertain: bool,
+}
+
+impl IndexedTraceInfo<'_> {
+    /// The value of [`Intrinsic::RootName`] or [`Intrinsic::RootService`].
+    pub(super) fn root_field(&self, field: Intrinsic) -> Option<&str> {
+        self.root.map(|(name, service)| if field == Intrinsic::RootName { name } else { service })
+    }
 }
 
 /// Receives a term. Breaking ends the visit.

@@ -33,12 +33,8 @@ impl<T: StoredTerms> TermSource for T {
     ) -> Result<(), BlockError> {
         let terms = self.terms();
         if let Some(TermProbe { code, values: ProbeValues::One(value), .. }) = probe {
-            if let Some((address, _)) = terms.find_term(key, *code, value) {
-                let _ = visit(&TermRef {
-                    code: *code,
-                    value,
-                    address: PostingsAddress::Term(address),
-                })?;
+            if let Some(address) = terms.find_term(key, *code, value).map(PostingsAddress::Term) {
+                let _ = visit(&TermRef { code: *code, value, address })?;
             }
             return Ok(());
         }

@@ -12,6 +12,7 @@ use clew_traceql::plan::{AttributeScope, Intrinsic, ScopedField};
 use clew_traceql::value::Static;
 use hashbrown::HashSet;
 
+use super::row_values::invalid_term_error;
 use super::source::{IndexSource, RecordKind};
 use crate::error::BlockError;
 use crate::rowset::bitmap::RowBitmap;
@@ -169,11 +170,8 @@ pub(crate) fn visit_tag_values(
                 Ok(())
             });
         }
-        ScopedField::Intrinsic(Intrinsic::RootName) => {
-            return visit_root_values(source, within, sink, |(name, _)| name);
-        }
-        ScopedField::Intrinsic(Intrinsic::RootService) => {
-            return visit_root_values(source, within, sink, |(_, service)| service);
+        ScopedField::Intrinsic(field @ (Intrinsic::RootName | Intrinsic::RootService)) => {
+            return visit_root_values(source, *field, within, sink);
         }
         ScopedField::Intrinsic(_) => None,
     };
@@ -199,9 +197,7 @@ fn visit_term_values(
         let mut rows = RowSet::new();
         let count = if within.is_some() || decoded == Some(DecodedTerm::Long) {
             source.add_rows(&term.address, &mut rows)?;
-            if let Some(within) = within {
-                rows.intersect(within);
-            }
+            rows = rows.restricted_to(within);
             rows.len()
         } else {
             source.count_rows(&term.address)
@@ -220,16 +216,12 @@ fn visit_term_values(
                 Ok(ControlFlow::Continue(()))
             }
             Some(DecodedTerm::Incomparable) => Ok(ControlFlow::Continue(())),
-            None => Err(BlockError::corrupt("index", "a term is not a value")),
+            None => Err(invalid_term_error()),
         }
     })?;
     if !end.stopped {
         visit_rare_numbers(source, key, within, sink, &mut end)?;
-        let mut rows = source.rare_text_rows(key)?;
-        if let Some(within) = within {
-            rows.intersect(within);
-        }
-        end.long_values.union_with(&rows);
+        end.long_values.union_with(&source.rare_text_rows(key)?.restricted_to(within));
     }
     Ok(end)
 }
@@ -297,10 +289,7 @@ fn record_values(
             *found.entry((term_code, value.to_vec())).or_default() += count;
         });
         if long {
-            let mut rows = source.record_rows(kind, ordinal)?;
-            if let Some(within) = within {
-                rows.intersect(within);
-            }
+            let rows = source.record_rows(kind, ordinal)?.restricted_to(within);
             rows.first_at_or_after(0).into_iter().for_each(|row| end.long_values.insert(row));
         }
     }
@@ -317,20 +306,18 @@ fn record_values(
 
 fn visit_root_values(
     source: &impl IndexSource,
+    field: Intrinsic,
     within: Option<&RowSet>,
     sink: &mut TagValueSink<'_>,
-    pick: impl for<'a> Fn((&'a str, &'a str)) -> &'a str,
 ) -> Result<TagValuesEnd, BlockError> {
     let mut found: BTreeMap<String, u64> = BTreeMap::new();
     source.visit_traces(&mut |trace, info| {
-        if let Some(root) = info.root {
+        if let Some(root) = info.root_field(field) {
             let mut rows = RowSet::new();
             source.add_trace_rows(trace, &mut rows);
-            if let Some(within) = within {
-                rows.intersect(within);
-            }
+            rows = rows.restricted_to(within);
             if !rows.is_empty() {
-                *found.entry(pick(root).to_owned()).or_default() += rows.len();
+                *found.entry(root.to_owned()).or_default() += rows.len();
             }
         }
         ControlFlow::Continue(())

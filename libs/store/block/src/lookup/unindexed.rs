@@ -1,9 +1,8 @@
 //! Finds out whether a condition depends on texts that only the pages contain in full.
 
-use std::ops::ControlFlow;
-
 use clew_traceql::plan::{FieldCondition, Intrinsic, ScopedField};
 
+use super::has_term;
 use super::probe::{ProbeValues, TermProbe};
 use super::source::TermSource;
 use crate::error::BlockError;
@@ -29,11 +28,7 @@ impl BlockSearcher {
         let Some(key) = key else { return Ok(false) };
         let mut any = self.has_rare_texts(key);
         for code in [code::LONG_STRING, code::LONG_STRING | code::ARRAY] {
-            let probe = TermProbe::new(code, ProbeValues::ALL, true);
-            self.visit_terms(key, Some(&probe), &mut |_| {
-                any = true;
-                Ok(ControlFlow::Break(()))
-            })?;
+            any |= has_term(self, key, &TermProbe::new(code, ProbeValues::ALL, true))?;
         }
         Ok(any)
     }

@@ -23,6 +23,7 @@ use crate::lookup::stored_terms::StoredTerms;
 use crate::lookup::tags::{self, TagName, TagValueSink, TagValuesEnd};
 use crate::lookup::{FILTERED_SHARE, duration_bounds, lookup};
 use crate::page::AttributeSelection;
+use crate::rowset::bitmap::RowBitmap;
 use crate::rowset::row_set::{LookupResult, RowSet, ValueRows};
 use crate::term::KeyScope;
 use crate::term::extract::visit_texts;
@@ -100,14 +101,7 @@ impl SpanTable {
         for trace in rows.filter_map(|row| self.row_traces.get(row as usize)) {
             bits[*trace as usize / 64] |= 1 << (trace % 64);
         }
-        let mut ordinals = Vec::new();
-        for (at, mut word) in (0u32..).zip(bits) {
-            while word != 0 {
-                ordinals.push(at * 64 + word.trailing_zeros());
-                word &= word - 1;
-            }
-        }
-        ordinals
+        RowBitmap::new(bits).to_vec()
     }
 
     /// The start and end of a span in nanoseconds since the epoch. A span without times gets the

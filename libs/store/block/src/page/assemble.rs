@@ -5,15 +5,15 @@ use std::sync::Arc;
 
 use clew_model::TraceId;
 use clew_model::wire::{
-    bytes_field_len, put_fixed32_field, put_fixed64_field, put_len_header, put_varint,
+    bytes_field_len, put_bytes_field, put_fixed32_field, put_fixed64_field, put_len_header,
     put_varint_field, varint_len,
 };
 
-use super::PAGE;
-use super::read_values::{FieldValues, StringColumnReader, put_length_delimited};
-use super::shapes::{ColumnType, FieldEncoding, ShapeField};
+use super::read_values::StringColumnReader;
+use super::shapes::{ColumnType, FieldEncoding, ShapeField, SpanShapes};
 use super::shred::ColumnarFields;
-use crate::columns::{ColumnChunk, ParentLocation};
+use super::{PAGE, SpanPage};
+use crate::columns::ParentLocation;
 use crate::error::BlockError;
 
 /// Room for an event is reserved at once, so that its buffer rarely grows.
@@ -49,9 +49,8 @@ pub(super) trait ByteString {
     fn append_to(&self, out: &mut Vec<u8>);
 
     #[inline]
-    fn put_length_delimited(&self, out: &mut Vec<u8>, tag: u8) {
-        out.push(tag);
-        put_varint(out, self.length() as u64);
+    fn put_field(&self, out: &mut Vec<u8>, number: u32) {
+        put_len_header(out, number, self.length());
         self.append_to(out);
     }
 }
@@ -65,18 +64,10 @@ pub(super) trait FieldValueSource {
     fn next_int(&mut self, field: u32) -> Result<i64, BlockError>;
 }
 
-/// Appends the spans of one trace of a page, row by row.
-pub(super) struct SpanAssembler<'a> {
-    values: ColumnCursors<'a>,
-    chunk: &'a ColumnChunk,
-    trace: &'a PageTraceRows,
-    out: Vec<u8>,
-}
-
 /// The columns of a page, and the position of the next value in each.
 struct ColumnCursors<'a> {
-    columns: &'a [FieldValues],
-    cursors: Vec<usize>,
+    page: &'a SpanPage,
+    cursors: &'a mut [usize],
 }
 
 /// A reference to a value that is known to exist in a string column.
@@ -103,43 +94,29 @@ pub(super) const fn missing_value_error() -> BlockError {
     BlockError::corrupt(PAGE, "a value is missing")
 }
 
-impl<'a> SpanAssembler<'a> {
-    /// Continues with the values that `cursors` point at.
-    pub(super) fn new(
-        columns: &'a [FieldValues],
-        cursors: Vec<usize>,
-        chunk: &'a ColumnChunk,
-        trace: &'a PageTraceRows,
-    ) -> SpanAssembler<'a> {
-        SpanAssembler { values: ColumnCursors { columns, cursors }, chunk, trace, out: Vec::new() }
-    }
-
-    pub(super) fn len(&self) -> usize {
-        self.out.len()
-    }
-
-    /// The spans, and where each field's next value is.
-    pub(super) fn into_parts(self) -> (Vec<u8>, Vec<usize>) {
-        (self.out, self.values.cursors)
-    }
-
-    /// Appends the span of a row.
+impl SpanPage {
+    /// Appends the span of a row of `trace`. `cursors` point at its values, and move past them.
     pub(super) fn append_span(
-        &mut self,
+        &self,
+        out: &mut Vec<u8>,
+        trace: &PageTraceRows,
         row: u32,
-        steps: &[u32],
-        fields: &[ShapeField],
+        cursors: &mut [usize],
+        shapes: &SpanShapes,
         attributes: AttributeSelection<'_>,
     ) -> Result<(), BlockError> {
-        let columnar = self.columnar_fields(row).ok_or_else(missing_value_error)?;
-        assemble_span(&mut self.out, steps, fields, attributes, &columnar, &mut self.values)
+        let shape = self.shape_at((row - self.first_row) as usize);
+        let steps = shape.and_then(|shape| shapes.shape(shape)).unwrap_or_default();
+        let columnar = self.columnar_fields(trace, row).ok_or_else(missing_value_error)?;
+        let mut values = ColumnCursors { page: self, cursors };
+        assemble_span(out, steps, shapes.fields(), attributes, &columnar, &mut values)
     }
 
-    fn columnar_fields(&self, row: u32) -> Option<ColumnarFields> {
-        let chunk = self.chunk;
-        let start = self.trace.start.saturating_add(chunk.start_in_trace(row)?);
+    fn columnar_fields(&self, trace: &PageTraceRows, row: u32) -> Option<ColumnarFields> {
+        let chunk = &self.chunk;
+        let start = trace.start.saturating_add(chunk.start_in_trace(row)?);
         Some(ColumnarFields {
-            trace_id: self.trace.id.0,
+            trace_id: trace.id.0,
             span_id: chunk.span_id(row)?,
             parent: match chunk.parent(row) {
                 Some(ParentLocation::Row(parent)) => chunk.span_id(parent),
@@ -168,22 +145,14 @@ impl<'a> FieldValueSource for ColumnCursors<'a> {
     #[inline]
     fn next_string(&mut self, field: u32) -> Result<StringSlice<'a>, BlockError> {
         let at = self.advance(field)?;
-        match self.columns.get(field as usize) {
-            Some(FieldValues::Bytes(strings)) => {
-                let length = strings.length(at).ok_or_else(missing_value_error)?;
-                Ok(StringSlice { strings, at, length })
-            }
-            _ => Err(missing_value_error()),
-        }
+        let strings = self.page.strings(field)?;
+        Ok(StringSlice { strings, at, length: strings.length(at).ok_or_else(missing_value_error)? })
     }
 
     #[inline]
     fn next_int(&mut self, field: u32) -> Result<i64, BlockError> {
         let at = self.advance(field)?;
-        match self.columns.get(field as usize) {
-            Some(FieldValues::Ints(values)) => values.get(at).ok_or_else(missing_value_error),
-            _ => Err(missing_value_error()),
-        }
+        self.page.ints(field)?.get(at).ok_or_else(missing_value_error)
     }
 }
 
@@ -207,7 +176,7 @@ pub(super) fn assemble_span(
                 in_event = true;
             }
             FieldEncoding::EventEnd => {
-                put_length_delimited(out, 11 << 3 | 2, &event);
+                put_bytes_field(out, 11, &event);
                 in_event = false;
             }
             encoding if !attributes.includes(field) => match encoding.column_type() {
@@ -237,7 +206,7 @@ fn append_field(
         FieldEncoding::Text => {
             let text = values.next_string(step)?;
             put_attribute(out, in_event, &field.name, bytes_field_len(1, text.length()));
-            text.put_length_delimited(out, 1 << 3 | 2);
+            text.put_field(out, 1);
         }
         FieldEncoding::Int => {
             let number = values.next_int(step)?.cast_unsigned();
@@ -259,16 +228,16 @@ fn append_field(
             value.append_to(out);
         }
         FieldEncoding::Raw => values.next_string(step)?.append_to(out),
-        FieldEncoding::TraceId => put_length_delimited(out, 1 << 3 | 2, &columnar.trace_id),
-        FieldEncoding::SpanId => put_length_delimited(out, 2 << 3 | 2, &columnar.span_id),
+        FieldEncoding::TraceId => put_bytes_field(out, 1, &columnar.trace_id),
+        FieldEncoding::SpanId => put_bytes_field(out, 2, &columnar.span_id),
         FieldEncoding::Parent => {
             let parent = columnar.parent.ok_or_else(missing_value_error)?;
-            put_length_delimited(out, 4 << 3 | 2, &parent);
+            put_bytes_field(out, 4, &parent);
         }
         FieldEncoding::ParentElsewhere => {
-            put_length_delimited(out, 4 << 3 | 2, &values.next_int(step)?.to_le_bytes());
+            put_bytes_field(out, 4, &values.next_int(step)?.to_le_bytes());
         }
-        FieldEncoding::Name => values.next_string(step)?.put_length_delimited(out, 5 << 3 | 2),
+        FieldEncoding::Name => values.next_string(step)?.put_field(out, 5),
         FieldEncoding::Kind => put_varint_field(out, 6, u64::from(columnar.kind)),
         FieldEncoding::Start => put_fixed64_field(out, 7, columnar.start),
         FieldEncoding::End => put_fixed64_field(out, 8, columnar.end),
@@ -282,12 +251,10 @@ fn append_field(
         FieldEncoding::StatusMessage => {
             let message = values.next_string(step)?;
             put_len_header(out, 15, bytes_field_len(2, message.length()) + 2);
-            message.put_length_delimited(out, 2 << 3 | 2);
+            message.put_field(out, 2);
             put_varint_field(out, 3, u64::from(columnar.status));
         }
-        FieldEncoding::TraceState => {
-            values.next_string(step)?.put_length_delimited(out, 3 << 3 | 2)
-        }
+        FieldEncoding::TraceState => values.next_string(step)?.put_field(out, 3),
         FieldEncoding::DroppedAttributes
         | FieldEncoding::DroppedEvents
         | FieldEncoding::DroppedLinks => {
@@ -307,7 +274,7 @@ fn append_field(
             let time = columnar.start.wrapping_add_signed(values.next_int(step)?);
             put_fixed64_field(out, 1, time);
         }
-        FieldEncoding::EventName => values.next_string(step)?.put_length_delimited(out, 2 << 3 | 2),
+        FieldEncoding::EventName => values.next_string(step)?.put_field(out, 2),
         // The caller handles event boundaries.
         FieldEncoding::Event | FieldEncoding::EventEnd => {}
     }
@@ -318,9 +285,7 @@ fn append_field(
 #[inline]
 fn put_attribute(out: &mut Vec<u8>, in_event: bool, key: &[u8], value: usize) {
     let number = if in_event { 3 } else { 9 };
-    out.push(number << 3 | 2);
-    put_varint(out, (bytes_field_len(1, key.len()) + bytes_field_len(2, value)) as u64);
-    put_length_delimited(out, 1 << 3 | 2, key);
-    out.push(2 << 3 | 2);
-    put_varint(out, value as u64);
+    put_len_header(out, number, bytes_field_len(1, key.len()) + bytes_field_len(2, value));
+    put_bytes_field(out, 1, key);
+    put_len_header(out, 2, value);
 }

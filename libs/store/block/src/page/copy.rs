@@ -17,9 +17,8 @@ use clew_model::wire::{WireError, bytes_field_len};
 
 use self::plan::{NONE, RowCopyPlan};
 use self::source::{CopiedValue, DictionaryValueInfo, resolve_bytes};
-use super::assemble::{AttributeSelection, PageTraceRows, SpanAssembler, missing_value_error};
+use super::assemble::{AttributeSelection, PageTraceRows, missing_value_error};
 use super::decode::PageCursor;
-use super::read_values::FieldValues;
 use super::shapes::{ColumnType, FieldEncoding, SpanShapes};
 use super::write::{PageTrace, PagesWriter};
 use super::{BlockRecords, PAGE, SpanPage};
@@ -104,7 +103,7 @@ impl RowCopier {
             let columns = self.columns.row(row).ok_or_else(missing_value_error)?;
             // The rollup needs the error of a failed span.
             if !is_plain || i32::from(columns.status) == status::ERROR {
-                assembled = self.assemble_span(page, part, row, shape, records)?;
+                assembled = self.assemble_span(page, part, row, shape, shapes)?;
                 let view = SpanView::parse(&self.assembled[assembled.clone()])?;
                 is_root = view.parent().is_none();
             }
@@ -203,8 +202,8 @@ impl RowCopier {
                 self.cursor.next.get_mut(step.from as usize).ok_or_else(missing_value_error)?;
             let at = *next;
             *next += 1;
-            let bytes = match (step.encoding.column_type(), page.columns.get(step.from as usize)) {
-                (ColumnType::Empty, _) => match step.encoding {
+            let bytes = match step.encoding.column_type() {
+                ColumnType::Empty => match step.encoding {
                     FieldEncoding::Event => {
                         event = Some(length);
                         0
@@ -216,7 +215,8 @@ impl RowCopier {
                     }
                     _ => step.length(),
                 },
-                (ColumnType::Bytes, Some(FieldValues::Bytes(strings))) => {
+                ColumnType::Bytes => {
+                    let strings = page.strings(step.from)?;
                     let number = strings.ordinal_at(at);
                     let value = number.unwrap_or(at) as u64;
                     self.values.push(value);
@@ -231,7 +231,8 @@ impl RowCopier {
                     };
                     step.bytes_length(length.ok_or_else(missing_value_error)?)
                 }
-                (ColumnType::Ints, Some(FieldValues::Ints(ints))) => {
+                ColumnType::Ints => {
+                    let ints = page.ints(step.from)?;
                     let value = ints.get(at).ok_or_else(missing_value_error)?;
                     if step.encoding == FieldEncoding::Flags && u32::try_from(value).is_err() {
                         return Err(missing_value_error());
@@ -241,7 +242,6 @@ impl RowCopier {
                     self.values.push(ordinal.unwrap_or(value.cast_unsigned()));
                     step.int_length(value)
                 }
-                _ => return Err(missing_value_error()),
             };
             length = length.saturating_add(bytes);
         }
@@ -255,26 +255,17 @@ impl RowCopier {
         part: &PageTraceRows,
         row: u32,
         shape: u32,
-        records: &BlockRecords,
+        shapes: &SpanShapes,
     ) -> Result<Range<usize>, BlockError> {
-        let shapes = &records.shapes;
-        let steps = shapes.shape(shape).unwrap_or_default();
-        for step in steps {
-            self.cursor.next[*step as usize] -= 1;
-        }
-        let cursors = std::mem::take(&mut self.cursor.next);
-        let mut assembler = SpanAssembler::new(&page.columns, cursors, &page.chunk, part);
-        assembler.append_span(row, steps, shapes.fields(), AttributeSelection::All)?;
-        let (bytes, cursors) = assembler.into_parts();
-        self.cursor.next = cursors;
-        // Advance the cursors of fields without values, which the assembler does not count.
-        for step in steps {
+        let cursors = &mut self.cursor.next;
+        // Only the cursors of fields with values go back, because assembling advances no others.
+        for step in shapes.shape(shape).unwrap_or_default() {
             let field = shapes.fields().get(*step as usize).ok_or_else(missing_value_error)?;
-            self.cursor.next[*step as usize] +=
-                usize::from(field.encoding.column_type() == ColumnType::Empty);
+            cursors[*step as usize] -=
+                usize::from(field.encoding.column_type() != ColumnType::Empty);
         }
         let start = self.assembled.len();
-        self.assembled.extend_from_slice(&bytes);
+        page.append_span(&mut self.assembled, part, row, cursors, shapes, AttributeSelection::All)?;
         Ok(start..self.assembled.len())
     }
 
@@ -294,10 +285,7 @@ impl RowCopier {
             return Ok("");
         };
         let value = *self.values.get(row.values + at).ok_or_else(missing_value_error)?;
-        let Some(FieldValues::Bytes(strings)) = page.columns.get(step.from as usize) else {
-            return Err(missing_value_error());
-        };
-        let name = resolve_bytes(strings, value, &mut self.value)?;
+        let name = resolve_bytes(page.strings(step.from)?, value, &mut self.value)?;
         std::str::from_utf8(name).map_err(|_| WireError::NotUtf8(5).into())
     }
 
@@ -343,7 +331,7 @@ impl RowCopier {
     ) -> Result<(), BlockError> {
         let plan = self.plans[copied.shape as usize].as_ref().ok_or_else(missing_value_error)?;
         let is_plain = copied.assembled.is_empty();
-        pages.open_row(row, plan.shape, copied.scope, &copied.columns);
+        pages.add_row(row, plan.shape, copied.scope, &copied.columns);
         let mut values = self.values.get(copied.values..).unwrap_or_default().iter();
         let mut event_has_name = false;
         for step in &plan.steps {
@@ -360,25 +348,18 @@ impl RowCopier {
                     }
                     _ => {}
                 },
-                ColumnType::Bytes => {
+                column => {
                     event_has_name |= step.encoding == FieldEncoding::EventName;
                     let value = *values.next().ok_or_else(missing_value_error)?;
                     let dictionary = &mut self.fields[step.from as usize];
                     let from =
                         CopiedValue { page, step, value, dictionary, buffer: &mut self.value };
-                    match step.encoding {
-                        FieldEncoding::Raw => {
-                            from.put_raw(is_plain.then_some((row, &mut *terms)), predictor, pages)?
-                        }
-                        _ => from.put_bytes(is_plain.then_some((row, &mut *terms)), pages)?,
+                    let indexed = is_plain.then_some((row, &mut *terms));
+                    match (column, step.encoding) {
+                        (ColumnType::Ints, _) => from.put_int(indexed, pages)?,
+                        (_, FieldEncoding::Raw) => from.put_raw(indexed, predictor, pages)?,
+                        _ => from.put_bytes(indexed, pages)?,
                     }
-                }
-                ColumnType::Ints => {
-                    let value = *values.next().ok_or_else(missing_value_error)?;
-                    let dictionary = &mut self.fields[step.from as usize];
-                    let from =
-                        CopiedValue { page, step, value, dictionary, buffer: &mut self.value };
-                    from.put_int(is_plain.then_some((row, &mut *terms)), pages)?;
                 }
             }
         }

@@ -9,7 +9,7 @@ use clew_model::otlp::view::messages;
 use clew_model::otlp::{AnyValueView, KeyValueView};
 use clew_model::trace::{SpanRecord, Trace};
 
-use super::assemble::{AttributeSelection, PageTraceRows, SpanAssembler};
+use super::assemble::{AttributeSelection, PageTraceRows, missing_value_error};
 use super::fields::PageFields;
 use super::read_values::{FieldValues, IntColumnReader, StringColumnReader};
 use super::row_shapes::RowShapes;
@@ -28,7 +28,7 @@ const SPAN_ATTRIBUTES: u32 = 9;
 /// A decoded page.
 #[derive(Debug, Clone)]
 pub struct SpanPage {
-    first_row: u32,
+    pub(super) first_row: u32,
     traces: Vec<PageTraceRows>,
     shapes: RowShapes,
     pub(super) scopes: IntColumnReader,
@@ -84,9 +84,25 @@ impl SpanPage {
         OpenIndexPart(IndexPartContent::Columns(Arc::new(self.chunk.clone())))
     }
 
-    /// The number of values of each field in the first `rows` rows of the page.
-    fn values_before(&self, rows: u32, shapes: &SpanShapes) -> Vec<usize> {
-        self.shapes.values_before(rows as usize, shapes)
+    #[inline]
+    pub(super) fn strings(&self, field: u32) -> Result<&StringColumnReader, BlockError> {
+        match self.columns.get(field as usize) {
+            Some(FieldValues::Bytes(strings)) => Ok(strings),
+            _ => Err(missing_value_error()),
+        }
+    }
+
+    #[inline]
+    pub(super) fn ints(&self, field: u32) -> Result<&IntColumnReader, BlockError> {
+        match self.columns.get(field as usize) {
+            Some(FieldValues::Ints(ints)) => Ok(ints),
+            _ => Err(missing_value_error()),
+        }
+    }
+
+    /// The position of each field's first value from a row of the page on.
+    fn cursors_at(&self, row: u32, shapes: &SpanShapes) -> Vec<usize> {
+        self.shapes.values_before((row - self.first_row) as usize, shapes)
     }
 
     /// Moves a cursor to a page-relative row. Seeking forward is cheap.
@@ -139,15 +155,8 @@ impl SpanPage {
         let Some(part) = self.traces.get(number) else { return Ok(Vec::new()) };
         let rows = self.part_rows(part);
         self.seek(cursor, rows.start, &records.shapes);
-        let spans;
-        (spans, cursor.next) = self.assemble_spans(
-            part,
-            std::mem::take(&mut cursor.next),
-            records,
-            AttributeSelection::All,
-        )?;
         cursor.row_offset = rows.end;
-        Ok(spans)
+        self.assemble_spans(part, &mut cursor.next, records, AttributeSelection::All)
     }
 
     /// The traces of the page with their rows in it. A trace larger than a page continues in the
@@ -254,10 +263,7 @@ impl SpanPage {
         records: &BlockRecords,
     ) -> Option<(u32, &StringColumnReader)> {
         let field = records.shapes.attribute(encoding, false, name.as_bytes())?;
-        match self.columns.get(field as usize) {
-            Some(FieldValues::Bytes(strings)) => Some((field, strings)),
-            _ => None,
-        }
+        Some((field, self.strings(field).ok()?))
     }
 
     /// Calls `visit` with each row that has the field and the position of its value, as often as
@@ -275,8 +281,8 @@ impl SpanPage {
         let trace = self.traces.iter().find(|trace| trace.rows.contains(&row));
         let Some(trace) = trace else { return Ok(None) };
         let part = PageTraceRows { rows: row..row + 1, ..trace.clone() };
-        let cursors = self.values_before(row - self.first_row, &records.shapes);
-        Ok(self.assemble_spans(&part, cursors, records, AttributeSelection::All)?.0.pop())
+        let cursors = &mut self.cursors_at(row, &records.shapes);
+        Ok(self.assemble_spans(&part, cursors, records, AttributeSelection::All)?.pop())
     }
 
     /// The spans of a trace in this page, in the order of their rows; none if it is not here. They
@@ -301,8 +307,8 @@ impl SpanPage {
         let mut spans = Vec::new();
         let from = self.traces.partition_point(|trace| trace.id < *id);
         for part in self.traces[from..].iter().take_while(|trace| trace.id == *id) {
-            let cursors = self.values_before(part.rows.start - self.first_row, &records.shapes);
-            spans.append(&mut self.assemble_spans(part, cursors, records, attributes)?.0);
+            let cursors = &mut self.cursors_at(part.rows.start, &records.shapes);
+            spans.append(&mut self.assemble_spans(part, cursors, records, attributes)?);
         }
         Ok(Trace { id: *id, spans })
     }
@@ -313,38 +319,30 @@ impl SpanPage {
     /// # Errors
     /// As [`SpanPage::span`].
     pub fn all_traces(&self, records: &BlockRecords) -> Result<Vec<Trace>, BlockError> {
-        let mut cursors = self.values_before(0, &records.shapes);
+        let cursors = &mut self.cursors_at(self.first_row, &records.shapes);
         let mut traces: Vec<Trace> = Vec::with_capacity(self.traces.len());
         for part in &self.traces {
-            let spans;
-            (spans, cursors) =
-                self.assemble_spans(part, cursors, records, AttributeSelection::All)?;
+            let spans = self.assemble_spans(part, cursors, records, AttributeSelection::All)?;
             traces.push(Trace { id: part.id, spans });
         }
         Ok(traces)
     }
 
-    /// Assembles the spans of a trace whose values begin at `cursors`, and returns the advanced
-    /// cursors.
+    /// Assembles the spans of a trace whose values begin at `cursors`, and advances these.
     fn assemble_spans(
         &self,
         part: &PageTraceRows,
-        cursors: Vec<usize>,
+        cursors: &mut [usize],
         records: &BlockRecords,
         attributes: AttributeSelection<'_>,
-    ) -> Result<(Vec<SpanRecord>, Vec<usize>), BlockError> {
+    ) -> Result<Vec<SpanRecord>, BlockError> {
         records.require_resources()?;
-        let shapes = &records.shapes;
-        let mut assembler = SpanAssembler::new(&self.columns, cursors, &self.chunk, part);
+        let mut bytes = Vec::new();
         let mut ends = Vec::with_capacity(part.rows.len());
         for row in part.rows.clone() {
-            let at = (row - self.first_row) as usize;
-            let shape = self.shapes.get(at);
-            let steps = shape.and_then(|shape| shapes.shape(shape)).unwrap_or_default();
-            assembler.append_span(row, steps, shapes.fields(), attributes)?;
-            ends.push(assembler.len());
+            self.append_span(&mut bytes, part, row, cursors, &records.shapes, attributes)?;
+            ends.push(bytes.len());
         }
-        let (bytes, cursors) = assembler.into_parts();
         let bytes = Bytes::from(bytes);
         let mut start = 0;
         let mut spans = Vec::with_capacity(ends.len());
@@ -360,7 +358,7 @@ impl SpanPage {
             });
             start = end;
         }
-        Ok((spans, cursors))
+        Ok(spans)
     }
 
     /// The approximate memory use in bytes.

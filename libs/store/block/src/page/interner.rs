@@ -15,9 +15,7 @@ use crate::term::extract::{
     KeyPredictor, StandaloneFieldTerm, TermExtractor, index_columns, index_span, weight_term,
 };
 use crate::term::store::{KeyOrdinal, TermStore};
-use crate::term::{
-    TermBytes, code, encode_float, encode_int, intrinsic, kind_byte, status_byte, text_term,
-};
+use crate::term::{TermBytes, code, intrinsic, kind_byte, status_byte, text_term};
 
 /// The shapes of a span table, and how their fields are indexed.
 #[derive(Debug)]
@@ -162,7 +160,9 @@ impl SpanInterner {
                     index_string(terms, encoding, key, bytes, row).put(out);
                 }
                 ShreddedValue::Int(number) => {
-                    index_number(terms, encoding, key, number, row);
+                    if matches!(encoding, FieldEncoding::Int | FieldEncoding::Double) {
+                        terms.add_scalar(key, encoding.number_term(number), row);
+                    }
                     InternedValue::Int(number).put(out);
                 }
                 ShreddedValue::Empty => match encoding {
@@ -220,23 +220,4 @@ fn index_string<'a>(
         }
     }
     InternedValue::Bytes(bytes)
-}
-
-/// Indexes a number if it is the value of an attribute.
-#[inline]
-fn index_number(
-    terms: &mut TermStore,
-    encoding: FieldEncoding,
-    key: KeyOrdinal,
-    number: i64,
-    row: u32,
-) {
-    let (code, word) = match encoding {
-        FieldEncoding::Int => (code::INT, encode_int(number)),
-        FieldEncoding::Double => {
-            (code::FLOAT, encode_float(f64::from_bits(number.cast_unsigned())))
-        }
-        _ => return,
-    };
-    terms.add_scalar(key, (code, TermBytes::Word(word)), row);
 }

@@ -1,7 +1,7 @@
 //! Decodes the value columns of a page. See [`super::values`] for their encodings.
 
 use bytes::Bytes;
-use clew_model::wire::{put_varint, unzigzag};
+use clew_model::wire::unzigzag;
 
 use super::value_dictionary::FieldDictionary;
 use super::values::{
@@ -97,7 +97,7 @@ enum StringEncoding {
 
 /// The value at index `at`, given the end offsets of all values.
 #[inline]
-fn value_between<'t>(text: &'t Bytes, ends: &[u32], at: usize) -> Option<&'t [u8]> {
+pub(super) fn value_between<'t>(text: &'t [u8], ends: &[u32], at: usize) -> Option<&'t [u8]> {
     let end = *ends.get(at)? as usize;
     let start = at.checked_sub(1).map_or(Some(0), |before| ends.get(before).copied())?;
     text.get(start as usize..end)
@@ -213,11 +213,8 @@ impl StringColumnReader {
     #[inline]
     fn contiguous_value(&self, at: usize) -> Option<&[u8]> {
         match &self.encoding {
-            StringEncoding::Distinct { text, ends, numbers: None } => {
-                (at < self.count).then(|| value_between(text, ends, 0))?
-            }
-            StringEncoding::Distinct { text, ends, numbers: Some(numbers) } => {
-                value_between(text, ends, numbers.get(at)?)
+            StringEncoding::Distinct { text, ends, .. } => {
+                value_between(text, ends, self.ordinal_at(at)?)
             }
             StringEncoding::FixedLength { text, length } => {
                 (at < self.count).then(|| text.get(at * length..(at + 1) * length))?
@@ -488,14 +485,6 @@ impl IntColumnReader {
             _ => Err(from.codes.corrupt("a column has an unknown form")),
         }
     }
-}
-
-/// Appends a length-delimited protobuf field with a one-byte tag.
-#[inline]
-pub(super) fn put_length_delimited(out: &mut Vec<u8>, tag: u8, bytes: &[u8]) {
-    out.push(tag);
-    put_varint(out, bytes.len() as u64);
-    out.extend_from_slice(bytes);
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use clew_model::otlp::view::array_elements;
 use clew_model::wire::{ProtobufReader, WireError};
 use clew_traceql::plan::{AttributeScope, FieldCondition, Intrinsic, ScopedField};
 use regex::Regex;
-use regex_syntax::hir::{Dot, Hir, HirKind, Look};
+use regex_syntax::hir::{Hir, HirKind, Look};
 
 use super::BlockRecords;
 use super::fields::PageFields;
@@ -17,7 +17,7 @@ use super::shapes::{FieldEncoding, ShapeField, SpanShapes};
 use crate::error::BlockError;
 use crate::format::page_entry::PageEntry;
 use crate::rowset::row_set::{LookupResult, RowSet};
-use crate::text::TextPattern;
+use crate::text::{TextPattern, is_wildcard};
 
 /// From this many candidates on, it pays to compile a faster form of an expression.
 const RECOMPILED_ROWS_MIN: u64 = 8_192;
@@ -283,10 +283,6 @@ impl FieldScan {
 fn unanchor(regex: &Regex) -> Option<Regex> {
     let HirKind::Concat(parts) = regex_syntax::parse(regex.as_str()).ok()?.into_kind() else {
         return None;
-    };
-    let is_wildcard = |part: &Hir| {
-        matches!(part.kind(), HirKind::Repetition(repeated)
-            if repeated.min == 0 && repeated.max.is_none() && *repeated.sub == Hir::dot(Dot::AnyChar))
     };
     let mut kept = parts.as_slice();
     if let [anchor, wildcard, rest @ ..] = kept

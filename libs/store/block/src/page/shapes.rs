@@ -15,7 +15,7 @@ use crate::encoding::hash::table_hash;
 use crate::error::BlockError;
 use crate::term::extract::weight_key;
 use crate::term::store::{KeyOrdinal, TermStore};
-use crate::term::{KeyScope, intrinsic};
+use crate::term::{KeyScope, TermBytes, code, encode_float, encode_int, intrinsic};
 
 const SECTION: &str = "shapes";
 
@@ -136,6 +136,17 @@ impl FieldEncoding {
     pub(crate) const fn is_attribute(self) -> bool {
         use FieldEncoding::{Double, False, Int, Other, Text, True};
         matches!(self, Text | Int | Double | True | False | Other)
+    }
+
+    /// The term for a number in the column of an attribute.
+    #[inline]
+    pub(crate) fn number_term(self, number: i64) -> (u8, TermBytes<'static>) {
+        match self {
+            FieldEncoding::Double => {
+                (code::FLOAT, TermBytes::Word(encode_float(f64::from_bits(number.cast_unsigned()))))
+            }
+            _ => (code::INT, TermBytes::Word(encode_int(number))),
+        }
     }
 
     /// What its column holds.

@@ -40,6 +40,7 @@ pub(crate) struct ShreddedSpan<'a> {
     before: u32,
 }
 
+/// The encoding of a field, its key if it is an attribute, and its value.
 type RecognisedField<'a> = (FieldEncoding, &'a [u8], ShreddedValue<'a>);
 
 impl<'a> ShreddedSpan<'a> {
@@ -63,19 +64,14 @@ impl<'a> ShreddedSpan<'a> {
             let raw = &rest[..rest.len() - reader.rest().len()];
             match (field.number, field.value) {
                 (9, WireValue::Bytes(pair)) if is_canonical(raw, 9, pair) => {
-                    self.push_attribute(shapes, raw, pair, false);
+                    self.push_field(shapes, recognise_attribute(pair), false, raw);
                 }
                 (11, WireValue::Bytes(event)) if is_canonical(raw, 11, event) => {
                     self.push_event(shapes, raw, event, columnar);
                 }
                 (number, value) => {
-                    let (encoding, name, item) =
-                        recognise_plain_field(number, value, raw, columnar).unwrap_or((
-                            FieldEncoding::Raw,
-                            &[],
-                            ShreddedValue::Bytes(raw),
-                        ));
-                    self.push_field(shapes, encoding, false, name, item, raw);
+                    let recognised = recognise_plain_field(number, value, raw, columnar);
+                    self.push_field(shapes, recognised, false, raw);
                 }
             }
         }
@@ -85,21 +81,22 @@ impl<'a> ShreddedSpan<'a> {
         }
         self.steps.clear();
         self.items.clear();
-        self.push_field(shapes, FieldEncoding::Raw, false, &[], ShreddedValue::Bytes(span), span);
+        self.push_field(shapes, None, false, span);
         Ok(shapes.shape(&self.steps))
     }
 
-    /// Records a field, as raw bytes if there are too many fields.
+    /// Records a field, as raw bytes if it was not recognised or there are too many fields.
     #[inline(always)]
     fn push_field(
         &mut self,
         shapes: &mut SpanShapesBuilder,
-        encoding: FieldEncoding,
+        recognised: Option<RecognisedField<'a>>,
         in_event: bool,
-        name: &[u8],
-        item: ShreddedValue<'a>,
         raw: &'a [u8],
     ) {
+        let in_event = in_event && recognised.is_some();
+        let (encoding, name, item) =
+            recognised.unwrap_or((FieldEncoding::Raw, &[], ShreddedValue::Bytes(raw)));
         match shapes.field(self.before, encoding, in_event, name) {
             Some(field) => {
                 self.before = field;
@@ -114,29 +111,6 @@ impl<'a> ShreddedSpan<'a> {
         }
     }
 
-    #[inline(always)]
-    fn push_attribute(
-        &mut self,
-        shapes: &mut SpanShapesBuilder,
-        raw: &'a [u8],
-        pair: &'a [u8],
-        in_event: bool,
-    ) {
-        let (encoding, name, item) = recognise_attribute(pair).unwrap_or((
-            FieldEncoding::Raw,
-            &[],
-            ShreddedValue::Bytes(raw),
-        ));
-        self.push_field(
-            shapes,
-            encoding,
-            in_event && encoding != FieldEncoding::Raw,
-            name,
-            item,
-            raw,
-        );
-    }
-
     /// Shreds an event, or records all of it as raw bytes if it does not parse.
     fn push_event(
         &mut self,
@@ -146,15 +120,15 @@ impl<'a> ShreddedSpan<'a> {
         columnar: &ColumnarFields,
     ) {
         let (steps, before) = (self.steps.len(), self.before);
-        self.push_field(shapes, FieldEncoding::Event, true, &[], ShreddedValue::Empty, &[]);
+        self.push_field(shapes, empty_field(FieldEncoding::Event), true, &[]);
         if self.push_event_fields(shapes, event, columnar).is_none() {
             self.steps.truncate(steps);
             self.items.truncate(steps);
             self.before = before;
-            self.push_field(shapes, FieldEncoding::Raw, false, &[], ShreddedValue::Bytes(raw), raw);
+            self.push_field(shapes, None, false, raw);
             return;
         }
-        self.push_field(shapes, FieldEncoding::EventEnd, true, &[], ShreddedValue::Empty, &[]);
+        self.push_field(shapes, empty_field(FieldEncoding::EventEnd), true, &[]);
     }
 
     fn push_event_fields(
@@ -168,46 +142,36 @@ impl<'a> ShreddedSpan<'a> {
             let rest = reader.rest();
             let Some(field) = reader.next_field().ok()? else { return Some(()) };
             let raw = &rest[..rest.len() - reader.rest().len()];
-            match (field.number, field.value) {
+            let recognised = match (field.number, field.value) {
                 (1, WireValue::Fixed64(time)) if raw.len() == 9 => {
-                    let since = time.wrapping_sub(columnar.start).cast_signed();
-                    self.push_field(
-                        shapes,
-                        FieldEncoding::EventTime,
-                        true,
-                        &[],
-                        ShreddedValue::Int(since),
-                        raw,
-                    );
+                    int_field(FieldEncoding::EventTime, time.wrapping_sub(columnar.start))
                 }
                 (2, WireValue::Bytes(name)) if is_canonical(raw, 2, name) => {
-                    self.push_field(
-                        shapes,
-                        FieldEncoding::EventName,
-                        true,
-                        &[],
-                        ShreddedValue::Bytes(name),
-                        raw,
-                    );
+                    bytes_field(FieldEncoding::EventName, name)
                 }
                 (3, WireValue::Bytes(pair)) if is_canonical(raw, 3, pair) => {
-                    self.push_attribute(shapes, raw, pair, true);
+                    recognise_attribute(pair)
                 }
                 (4, WireValue::Varint(count)) if raw.len() == 1 + varint_len(count) => {
-                    let item = ShreddedValue::Int(count.cast_signed());
-                    self.push_field(shapes, FieldEncoding::DroppedAttributes, true, &[], item, raw);
+                    int_field(FieldEncoding::DroppedAttributes, count)
                 }
-                _ => self.push_field(
-                    shapes,
-                    FieldEncoding::Raw,
-                    false,
-                    &[],
-                    ShreddedValue::Bytes(raw),
-                    raw,
-                ),
-            }
+                _ => None,
+            };
+            self.push_field(shapes, recognised, true, raw);
         }
     }
+}
+
+const fn empty_field<'a>(encoding: FieldEncoding) -> Option<RecognisedField<'a>> {
+    Some((encoding, &[], ShreddedValue::Empty))
+}
+
+const fn int_field<'a>(encoding: FieldEncoding, value: u64) -> Option<RecognisedField<'a>> {
+    Some((encoding, &[], ShreddedValue::Int(value.cast_signed())))
+}
+
+const fn bytes_field(encoding: FieldEncoding, value: &[u8]) -> Option<RecognisedField<'_>> {
+    Some((encoding, &[], ShreddedValue::Bytes(value)))
 }
 
 #[inline]
@@ -222,42 +186,38 @@ fn recognise_plain_field<'a>(
     raw: &'a [u8],
     columnar: &ColumnarFields,
 ) -> Option<RecognisedField<'a>> {
-    let nothing = |encoding: FieldEncoding| Some((encoding, &[][..], ShreddedValue::Empty));
-    let int = |encoding: FieldEncoding, value: u64| {
-        Some((encoding, &[][..], ShreddedValue::Int(value.cast_signed())))
-    };
     match (number, value) {
         (1, WireValue::Bytes(id)) if raw.len() == 18 && *id == columnar.trace_id => {
-            nothing(FieldEncoding::TraceId)
+            empty_field(FieldEncoding::TraceId)
         }
         (2, WireValue::Bytes(id)) if raw.len() == 10 && *id == columnar.span_id => {
-            nothing(FieldEncoding::SpanId)
+            empty_field(FieldEncoding::SpanId)
         }
         (4, WireValue::Bytes(id)) if raw.len() == 10 => {
             match (<[u8; 8]>::try_from(id), columnar.parent) {
-                (Ok(id), Some(parent)) if id == parent => nothing(FieldEncoding::Parent),
-                (Ok(id), _) => int(FieldEncoding::ParentElsewhere, u64::from_le_bytes(id)),
+                (Ok(id), Some(parent)) if id == parent => empty_field(FieldEncoding::Parent),
+                (Ok(id), _) => int_field(FieldEncoding::ParentElsewhere, u64::from_le_bytes(id)),
                 (Err(_), _) => None,
             }
         }
         (5, WireValue::Bytes(name)) if is_canonical(raw, 5, name) => {
-            Some((FieldEncoding::Name, &[], ShreddedValue::Bytes(name)))
+            bytes_field(FieldEncoding::Name, name)
         }
         (6, WireValue::Varint(kind)) if raw.len() == 2 && kind == u64::from(columnar.kind) => {
-            nothing(FieldEncoding::Kind)
+            empty_field(FieldEncoding::Kind)
         }
         (7, WireValue::Fixed64(start)) if raw.len() == 9 && start == columnar.start => {
-            nothing(FieldEncoding::Start)
+            empty_field(FieldEncoding::Start)
         }
         (8, WireValue::Fixed64(end)) if raw.len() == 9 => {
             if end == columnar.end {
-                nothing(FieldEncoding::End)
+                empty_field(FieldEncoding::End)
             } else {
-                int(FieldEncoding::EarlyEnd, end)
+                int_field(FieldEncoding::EarlyEnd, end)
             }
         }
         (3, WireValue::Bytes(state)) if is_canonical(raw, 3, state) => {
-            Some((FieldEncoding::TraceState, &[], ShreddedValue::Bytes(state)))
+            bytes_field(FieldEncoding::TraceState, state)
         }
         (10 | 12 | 14, WireValue::Varint(count)) if raw.len() == 1 + varint_len(count) => {
             let encoding = match number {
@@ -265,13 +225,13 @@ fn recognise_plain_field<'a>(
                 12 => FieldEncoding::DroppedEvents,
                 _ => FieldEncoding::DroppedLinks,
             };
-            int(encoding, count)
+            int_field(encoding, count)
         }
         (15, WireValue::Bytes(status)) if is_canonical(raw, 15, status) => {
             recognise_status(status, columnar)
         }
         (16, WireValue::Fixed32(flags)) if raw.len() == 6 => {
-            int(FieldEncoding::Flags, u64::from(flags))
+            int_field(FieldEncoding::Flags, u64::from(flags))
         }
         _ => None,
     }
@@ -284,16 +244,16 @@ fn recognise_status<'a>(
 ) -> Option<RecognisedField<'a>> {
     let mut reader = ProtobufReader::new(status);
     let mut field = reader.next_field().ok()??;
-    let mut recognised: RecognisedField<'a> = (FieldEncoding::Status, &[], ShreddedValue::Empty);
+    let mut recognised = empty_field(FieldEncoding::Status);
     let mut length = 2;
     if let (2, WireValue::Bytes(message)) = (field.number, field.value) {
-        recognised = (FieldEncoding::StatusMessage, &[], ShreddedValue::Bytes(message));
+        recognised = bytes_field(FieldEncoding::StatusMessage, message);
         length += bytes_field_len(2, message.len());
         field = reader.next_field().ok()??;
     }
     let code_fits =
         (field.number, field.value) == (3, WireValue::Varint(u64::from(columnar.status)));
-    (code_fits && status.len() == length).then_some(recognised)
+    recognised.filter(|_| code_fits && status.len() == length)
 }
 
 /// Recognises an attribute, with a fast path for short scalars.
@@ -318,38 +278,31 @@ fn recognise_attribute(pair: &[u8]) -> Option<RecognisedField<'_>> {
 /// The general path of [`recognise_attribute`].
 fn recognise_any_attribute(pair: &[u8]) -> Option<RecognisedField<'_>> {
     let mut reader = ProtobufReader::new(pair);
-    let key = match reader.next_field().ok()?? {
-        field if field.number == 1 => field.bytes().ok()?,
-        _ => return None,
+    let mut next_bytes = |number: u32| {
+        reader.next_field().ok()?.filter(|field| field.number == number)?.bytes().ok()
     };
-    let value = match reader.next_field().ok()?? {
-        field if field.number == 2 => field.bytes().ok()?,
-        _ => return None,
-    };
+    let (key, value) = (next_bytes(1)?, next_bytes(2)?);
     if pair.len() != bytes_field_len(1, key.len()) + bytes_field_len(2, value.len()) {
         return None;
     }
-    let mut reader = ProtobufReader::new(value);
-    let recognised = match reader.next_field() {
-        Ok(Some(field)) => match (field.number, field.value) {
-            (1, WireValue::Bytes(text)) if value.len() == bytes_field_len(1, text.len()) => {
-                (FieldEncoding::Text, key, ShreddedValue::Bytes(text))
-            }
-            (2, WireValue::Varint(1)) if value.len() == 2 => {
-                (FieldEncoding::True, key, ShreddedValue::Empty)
-            }
-            (2, WireValue::Varint(0)) if value.len() == 2 => {
-                (FieldEncoding::False, key, ShreddedValue::Empty)
-            }
-            (3, WireValue::Varint(number)) if value.len() == 1 + varint_len(number) => {
-                (FieldEncoding::Int, key, ShreddedValue::Int(number.cast_signed()))
-            }
-            (4, WireValue::Fixed64(bits)) if value.len() == 9 => {
-                (FieldEncoding::Double, key, ShreddedValue::Int(bits.cast_signed()))
-            }
-            _ => (FieldEncoding::Other, key, ShreddedValue::Bytes(value)),
-        },
-        _ => (FieldEncoding::Other, key, ShreddedValue::Bytes(value)),
+    let first = ProtobufReader::new(value).next_field().ok().flatten();
+    let (encoding, item) = match first.map(|field| (field.number, field.value)) {
+        Some((1, WireValue::Bytes(text))) if is_canonical(value, 1, text) => {
+            (FieldEncoding::Text, ShreddedValue::Bytes(text))
+        }
+        Some((2, WireValue::Varint(1))) if value.len() == 2 => {
+            (FieldEncoding::True, ShreddedValue::Empty)
+        }
+        Some((2, WireValue::Varint(0))) if value.len() == 2 => {
+            (FieldEncoding::False, ShreddedValue::Empty)
+        }
+        Some((3, WireValue::Varint(number))) if value.len() == 1 + varint_len(number) => {
+            (FieldEncoding::Int, ShreddedValue::Int(number.cast_signed()))
+        }
+        Some((4, WireValue::Fixed64(bits))) if value.len() == 9 => {
+            (FieldEncoding::Double, ShreddedValue::Int(bits.cast_signed()))
+        }
+        _ => (FieldEncoding::Other, ShreddedValue::Bytes(value)),
     };
-    Some(recognised)
+    Some((encoding, key, item))
 }

@@ -7,6 +7,7 @@
 use clew_model::wire::put_varint;
 use hashbrown::HashTable;
 
+use super::read_values::value_between;
 use crate::encoding::codec::{SectionReader, to_u32};
 use crate::encoding::hash::hash64;
 use crate::error::BlockError;
@@ -36,9 +37,7 @@ pub(super) struct FieldDictionary {
 impl FieldDictionary {
     #[inline]
     pub(super) fn get(&self, ordinal: usize) -> Option<&[u8]> {
-        let end = *self.ends.get(ordinal)?;
-        let start = ordinal.checked_sub(1).map_or(0, |before| self.ends[before]);
-        self.text.get(start as usize..end as usize)
+        value_between(&self.text, &self.ends, ordinal)
     }
 }
 

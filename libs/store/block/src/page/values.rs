@@ -98,7 +98,8 @@ impl StringColumnWriter {
         }
     }
 
-    fn value<'b>(&self, bytes: &'b [u8], number: u32) -> &'b [u8] {
+    #[inline]
+    pub(super) fn value<'b>(&self, bytes: &'b [u8], number: u32) -> &'b [u8] {
         let (start, length) = self.distinct[number as usize];
         &bytes[start as usize..][..length as usize]
     }

@@ -133,7 +133,7 @@ impl PagesWriter {
     }
 
     /// Begins a trace, on a new page if `size` bytes do not fit, and returns its page. Add its rows
-    /// with [`PagesWriter::open_row`].
+    /// with [`PagesWriter::add_row`].
     pub(super) fn open_trace(
         &mut self,
         trace: &PageTrace,
@@ -153,8 +153,8 @@ impl PagesWriter {
         Ok(to_u32(self.entries.len()))
     }
 
-    /// Begins a row of the current trace. The values of the shape's fields must follow.
-    pub(super) fn open_row(&mut self, row: u32, shape: u32, scope: u32, columns: &ColumnRow) {
+    /// Adds a row to the current trace. The values of its shape's fields are put separately.
+    pub(super) fn add_row(&mut self, row: u32, shape: u32, scope: u32, columns: &ColumnRow) {
         self.open.shapes.push(shape);
         self.open.scopes.push(i64::from(scope));
         self.fixed.push(row, columns);
@@ -168,10 +168,15 @@ impl PagesWriter {
         }
     }
 
-    /// Puts a byte string of the current row.
+    /// Puts a byte string of the current row, and returns its number in the column.
     #[inline]
     pub(super) fn put_bytes(&mut self, field: u32, value: &[u8]) -> u32 {
-        self.open.put_bytes(self.seed, self.shapes.shapes(), field, value)
+        self.open.column(self.shapes.shapes(), field);
+        let OpenPage { columns, index, bytes, .. } = &mut self.open;
+        let FieldColumnBuffer::Bytes(column) = &mut columns[field as usize] else { return 0 };
+        let number = intern_value(self.seed, index, bytes, field, column, value);
+        column.numbers.push(number);
+        number
     }
 
     /// Like [`PagesWriter::put_bytes`], but caches the ordinal by `term`, which must identify the
@@ -205,15 +210,12 @@ impl PagesWriter {
         trace: &PageTrace,
         spans: &[PageSpan<'_>],
     ) -> Result<u32, BlockError> {
-        let size: usize = spans.iter().map(|span| span.stored.length()).sum();
-        if self.open.first.is_some() && self.open.raw_length + size > self.target {
-            self.flush()?;
+        let size = otlp_length(spans);
+        if self.has_room_for(size) {
+            return self.append_spans(trace, spans, size);
         }
+        self.flush()?;
         let page = to_u32(self.entries.len());
-        if size <= self.target {
-            self.append_spans(trace, trace.first_row, spans)?;
-            return Ok(page);
-        }
         let (mut row, mut rest) = (trace.first_row, spans);
         while !rest.is_empty() {
             let mut part_size = 0;
@@ -222,7 +224,7 @@ impl PagesWriter {
                 part_size <= self.target
             });
             let (part, others) = rest.split_at(fitting.count().max(1));
-            self.append_spans(trace, row, part)?;
+            self.append_spans(&PageTrace { first_row: row, ..*trace }, part, otlp_length(part))?;
             self.flush()?;
             row += to_u32(part.len());
             rest = others;
@@ -230,24 +232,19 @@ impl PagesWriter {
         Ok(page)
     }
 
-    /// Adds spans of one trace, of which the first is at `first_row`, to the current page.
+    /// Adds spans of one trace, which have `size` bytes, to one page, and returns that.
     fn append_spans(
         &mut self,
         trace: &PageTrace,
-        first_row: u32,
         spans: &[PageSpan<'_>],
-    ) -> Result<(), BlockError> {
-        self.open.first.get_or_insert((trace.id, first_row, trace.ordinal));
-        self.open.parts.push(PageTraceEntry {
-            id: trace.id,
-            start: trace.start,
-            rows: to_u32(spans.len()),
-        });
+        size: usize,
+    ) -> Result<u32, BlockError> {
+        let page = self.open_trace(trace, size, spans.len())?;
         let mut shredded = ShreddedSpan::default();
-        for (row, span) in (first_row..).zip(spans) {
+        for (row, span) in (trace.first_row..).zip(spans) {
             let columns = &span.columns;
             let parent = match columns.parent {
-                ParentLocation::Row(parent) => parent.checked_sub(first_row),
+                ParentLocation::Row(parent) => parent.checked_sub(trace.first_row),
                 ParentLocation::Root | ParentLocation::Elsewhere => None,
             };
             let parent = parent.and_then(|at| spans.get(at as usize));
@@ -261,28 +258,34 @@ impl PagesWriter {
                 kind: columns.kind,
                 status: columns.status,
             };
-            match &span.stored {
+            let shape = match &span.stored {
                 StoredSpan::Encoded(bytes) => self.put_encoded(&mut shredded, bytes, &columnar)?,
                 StoredSpan::Interned(interned) => self.put_interned(interned, span, &columnar)?,
-            }
-            self.open.scopes.push(i64::from(span.scope));
-            self.open.raw_length += span.stored.length();
-            self.fixed.push(row, columns);
+            };
+            self.add_row(row, shape, span.scope, columns);
         }
-        Ok(())
+        Ok(page)
     }
 
-    /// Shreds a span, and puts its shape and its values.
+    /// Shreds a span, puts its values, and returns its shape.
     fn put_encoded<'a>(
         &mut self,
         shredded: &mut ShreddedSpan<'a>,
         span: &'a [u8],
         columnar: &ColumnarFields,
-    ) -> Result<(), BlockError> {
+    ) -> Result<u32, BlockError> {
         let shape = shredded.shred(&mut self.shapes, span, columnar)?;
-        let full = BlockError::Limit { what: "shapes in a block", limit: 0 };
-        self.open.push(self.seed, self.shapes.shapes(), shredded, shape.ok_or(full)?);
-        Ok(())
+        let shape = shape.ok_or(BlockError::Limit { what: "shapes in a block", limit: 0 })?;
+        for (field, item) in shredded.steps.iter().zip(&shredded.items) {
+            match *item {
+                ShreddedValue::Empty => {}
+                ShreddedValue::Int(value) => self.put_int(*field, value),
+                ShreddedValue::Bytes(value) => {
+                    self.put_bytes(*field, value);
+                }
+            }
+        }
+        Ok(shape)
     }
 
     fn flush(&mut self) -> Result<(), BlockError> {
@@ -319,8 +322,7 @@ impl PagesWriter {
     /// The lengths of the three streams, then the streams, the first two compressed.
     fn put_streams(&mut self) -> Result<(), BlockError> {
         let failed = BlockError::engine("compression");
-        let codes = self.compressor.compress(&self.streams.codes).map_err(failed)?;
-        let failed = BlockError::engine("compression");
+        let codes = self.compressor.compress(&self.streams.codes).map_err(&failed)?;
         let text = self.compressor.compress(&self.streams.text).map_err(failed)?;
         let out = &mut self.pages;
         put_varint(out, self.streams.codes.len() as u64);
@@ -347,25 +349,6 @@ impl PagesWriter {
 }
 
 impl OpenPage {
-    fn push(&mut self, seed: u64, shapes: &SpanShapes, shredded: &ShreddedSpan<'_>, shape: u32) {
-        for (field, item) in shredded.steps.iter().zip(&shredded.items) {
-            match item {
-                ShreddedValue::Empty => {
-                    self.column(shapes, *field);
-                }
-                ShreddedValue::Int(value) => {
-                    if let FieldColumnBuffer::Ints(column) = self.column(shapes, *field) {
-                        column.push(*value);
-                    }
-                }
-                ShreddedValue::Bytes(value) => {
-                    self.put_bytes(seed, shapes, *field, value);
-                }
-            }
-        }
-        self.shapes.push(shape);
-    }
-
     /// The column of a field.
     #[inline]
     fn column(&mut self, shapes: &SpanShapes, field: u32) -> &mut FieldColumnBuffer {
@@ -379,17 +362,6 @@ impl OpenPage {
             });
         }
         &mut self.columns[field as usize]
-    }
-
-    /// Puts a byte string; returns its number in the column.
-    #[inline]
-    fn put_bytes(&mut self, seed: u64, shapes: &SpanShapes, field: u32, value: &[u8]) -> u32 {
-        self.column(shapes, field);
-        let Self { columns, index, bytes, .. } = self;
-        let FieldColumnBuffer::Bytes(column) = &mut columns[field as usize] else { return 0 };
-        let number = intern_value(seed, index, bytes, field, column, value);
-        column.numbers.push(number);
-        number
     }
 
     /// Writes the page into the streams.
@@ -444,6 +416,10 @@ impl OpenPage {
     }
 }
 
+fn otlp_length(spans: &[PageSpan<'_>]) -> usize {
+    spans.iter().map(|span| span.stored.length()).sum()
+}
+
 /// Interns a value in its column's dictionary, and returns its ordinal.
 #[inline]
 fn intern_value(
@@ -454,25 +430,21 @@ fn intern_value(
     column: &mut StringColumnWriter,
     value: &[u8],
 ) -> u32 {
-    let distinct = &column.distinct;
+    let is_value = |number: u32| bytes_equal(column.value(bytes, number), value);
     // Consecutive values are often equal.
-    if let Some(&last) = column.numbers.last() {
-        let (start, length) = distinct[last as usize];
-        if bytes_equal(&bytes[start as usize..][..length as usize], value) {
-            return last;
-        }
+    if let Some(&last) = column.numbers.last()
+        && is_value(last)
+    {
+        return last;
     }
     let hash = table_hash(seed ^ u64::from(field), value);
     let existing = index.find(hash, |(stored_hash, stored_field, number)| {
-        *stored_hash == hash && *stored_field == field && {
-            let (start, length) = distinct[*number as usize];
-            bytes_equal(&bytes[start as usize..][..length as usize], value)
-        }
+        *stored_hash == hash && *stored_field == field && is_value(*number)
     });
     if let Some((_, _, number)) = existing {
         return *number;
     }
-    let number = to_u32(distinct.len());
+    let number = to_u32(column.distinct.len());
     column.distinct.push((to_u32(bytes.len()), to_u32(value.len())));
     bytes.extend_from_slice(value);
     index.insert_unique(hash, (hash, field, number), |(hash, _, _)| *hash);

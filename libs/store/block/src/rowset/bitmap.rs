@@ -28,7 +28,7 @@ pub struct RowBitmap {
 }
 
 impl RowBitmap {
-    fn new(words: Vec<u64>) -> RowBitmap {
+    pub(crate) fn new(words: Vec<u64>) -> RowBitmap {
         let add = |len: usize, word: &u64| len.wrapping_add(word.count_ones() as usize);
         let len = with_simd_dispatch(
             #[inline(always)]
@@ -211,8 +211,7 @@ mod tests {
     use crate::rowset::row_set::RowSet;
 
     fn collect_rows(bits: &RowBitmap) -> Vec<u32> {
-        let mut rows = Vec::new();
-        bits.for_each_batch(&mut |batch| rows.extend_from_slice(batch));
+        let rows = bits.to_vec();
         assert_eq!(rows.len(), bits.len());
         rows
     }

@@ -58,6 +58,14 @@ impl RowSet {
         self.0 &= &other.0;
     }
 
+    /// The rows that are also in `within`, or all without it.
+    pub(crate) fn restricted_to(mut self, within: Option<&RowSet>) -> RowSet {
+        if let Some(within) = within {
+            self.intersect(within);
+        }
+        self
+    }
+
     /// Adds the rows of `other`.
     pub fn union_with(&mut self, other: &RowSet) {
         self.0 |= &other.0;

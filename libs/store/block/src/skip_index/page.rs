@@ -16,7 +16,7 @@ use std::ops::{ControlFlow, Range};
 
 use clew_model::wire::put_varint;
 
-use super::rice::{REMAINDER_BITS_MAX, RiceReader, RiceWriter, remainder_bits};
+use super::rice::{REMAINDER_BITS_MAX, RiceReader, put_gaps, remainder_bits};
 use super::{IndexedBlock, ORDINAL_BITS, PageVersion, SKIP_INDEX_BLOCKS_MAX, SkipIndexLayout};
 use crate::encoding::codec::{SectionReader, verify_checksum};
 use crate::error::BlockError;
@@ -78,13 +78,12 @@ pub(super) fn put_page(
     }));
     let bits = remainder_bits((hashes.end - hashes.start) * block_count, entries.len() as u64);
     out.push(bits.to_le_bytes()[0]);
-    let (mut gaps, mut previous) = (RiceWriter::new(out, bits), 0);
-    for entry in entries {
+    let mut previous = 0;
+    let gap = |entry: &SkipIndexEntry| {
         let position = (entry.hash() - hashes.start) * block_count + entry.ordinal();
-        gaps.put(position - previous);
-        previous = position;
-    }
-    gaps.finish();
+        position - std::mem::replace(&mut previous, position)
+    };
+    put_gaps(out, entries.iter().map(gap), bits);
 }
 
 /// A verified page. Its entries stay encoded, which takes a quarter of the memory.

@@ -3,6 +3,8 @@
 //! A gap is its quotient by a power of two as that many zeros and a one, and then the remainder. Bits
 //! fill each byte from the lowest on.
 
+use crate::encoding::bitpacking::{bits_at, put_varying_bits};
+
 /// The longest remainder, which is what one read of eight bytes has at any bit offset.
 pub(super) const REMAINDER_BITS_MAX: u32 = 56;
 
@@ -11,41 +13,14 @@ pub(super) fn remainder_bits(range: u64, count: u64) -> u32 {
     (range / count.max(1)).max(1).ilog2().min(REMAINDER_BITS_MAX)
 }
 
-pub(super) struct RiceWriter<'a> {
-    out: &'a mut Vec<u8>,
-    remainder_bits: u32,
-    pending: u128,
-    pending_bits: u32,
-}
-
-impl<'a> RiceWriter<'a> {
-    pub(super) const fn new(out: &'a mut Vec<u8>, remainder_bits: u32) -> RiceWriter<'a> {
-        RiceWriter { out, remainder_bits, pending: 0, pending_bits: 0 }
-    }
-
-    #[inline]
-    pub(super) fn put(&mut self, gap: u64) {
-        let quotient = gap >> self.remainder_bits;
-        (0..quotient / 32).for_each(|_| self.put_bits(0, 32));
+pub(super) fn put_gaps(out: &mut Vec<u8>, gaps: impl Iterator<Item = u64>, remainder_bits: u32) {
+    let code = |gap: u64| {
+        let (quotient, remainder) = (gap >> remainder_bits, gap & ((1 << remainder_bits) - 1));
         let zeros = (quotient % 32) as u32;
-        self.put_bits(1 << zeros, zeros + 1);
-        self.put_bits(gap & ((1 << self.remainder_bits) - 1), self.remainder_bits);
-    }
-
-    #[inline]
-    fn put_bits(&mut self, bits: u64, count: u32) {
-        self.pending |= u128::from(bits) << self.pending_bits;
-        self.pending_bits += count;
-        if self.pending_bits >= u64::BITS {
-            self.out.extend_from_slice(&self.pending.to_le_bytes()[..8]);
-            (self.pending, self.pending_bits) = (self.pending >> 64, self.pending_bits - 64);
-        }
-    }
-
-    pub(super) fn finish(self) {
-        let bytes = self.pending_bits.div_ceil(8) as usize;
-        self.out.extend_from_slice(&self.pending.to_le_bytes()[..bytes]);
-    }
+        let leading = (0..quotient / 32).map(|_| (0, 32));
+        leading.chain([(1 << zeros, zeros + 1), (remainder, remainder_bits)])
+    };
+    put_varying_bits(out, gaps.flat_map(code));
 }
 
 /// Yields gaps until the bytes end. Trailing zeros are no gap.
@@ -64,12 +39,8 @@ impl<'a> RiceReader<'a> {
     /// The next `count` bits, with zeros beyond the last byte. `None` once that is passed.
     #[inline]
     fn peek(&self, count: u32) -> Option<u64> {
-        let rest = self.bytes.get(self.position / 8..)?;
-        let word = match rest.first_chunk() {
-            Some(word) => u64::from_le_bytes(*word),
-            None => rest.iter().rev().fold(0, |word, byte| word << 8 | u64::from(*byte)),
-        };
-        Some(word >> (self.position % 8) & ((1 << count) - 1))
+        (self.position / 8 <= self.bytes.len())
+            .then(|| bits_at(self.bytes, self.position, count as usize))
     }
 }
 
@@ -107,9 +78,7 @@ mod tests {
         ) {
             let gap = |(quotient, low): (u64, u64)| quotient << bits | low & ((1 << bits) - 1);
             let (gaps, mut bytes) = (Vec::from_iter(parts.into_iter().map(gap)), Vec::new());
-            let mut writer = RiceWriter::new(&mut bytes, bits);
-            gaps.iter().for_each(|gap| writer.put(*gap));
-            writer.finish();
+            put_gaps(&mut bytes, gaps.iter().copied(), bits);
             prop_assert_eq!(Vec::from_iter(RiceReader::new(&bytes, bits)), gaps);
         }
     }

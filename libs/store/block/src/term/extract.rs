@@ -217,22 +217,6 @@ impl<'a> StandaloneFieldTerm<'a> {
     }
 }
 
-/// Indexes an encoded link of the span at `row`, as [`index_span`] does.
-///
-/// # Errors
-/// [`WireError`] when the link or an attribute is damaged.
-pub(crate) fn index_link(
-    store: &mut TermStore,
-    predictor: &mut KeyPredictor,
-    raw: &[u8],
-    row: u32,
-) -> Result<(), WireError> {
-    let mut extracted = TermExtractor::default();
-    extracted.read_link(store, predictor, raw)?;
-    extracted.apply(store, row);
-    Ok(())
-}
-
 fn extract_event<'a>(
     store: &mut TermStore,
     predictor: &mut KeyPredictor,

@@ -232,13 +232,8 @@ impl TermStore {
 
     /// Returns the ordinal of a key, and adds it if it is new.
     pub(crate) fn intern_key(&mut self, scope: KeyScope, name: &[u8]) -> KeyOrdinal {
-        let hash = self.key_hash(scope, name);
-        let (keys, bytes) = (&self.keys, &self.key_bytes);
-        let existing = self.key_index.find(widen_hash(hash), |(stored_hash, key)| {
-            *stored_hash == hash && is_key(&keys[*key as usize], bytes, scope, name)
-        });
-        if let Some((_, key)) = existing {
-            return *key;
+        if let Some(key) = self.find_key(scope, name) {
+            return key;
         }
         let ordinal = to_u32(self.keys.len());
         // Under any rules, because the feature level may rise before a head is flushed.
@@ -265,6 +260,7 @@ impl TermStore {
             templates: None,
         });
         self.key_bytes.extend_from_slice(name);
+        let hash = self.key_hash(scope, name);
         self.key_index
             .insert_unique(widen_hash(hash), (hash, ordinal), |(hash, _)| widen_hash(*hash));
         ordinal
@@ -277,7 +273,8 @@ impl TermStore {
     /// Whether `key` is the key `name`: cheaper than [`TermStore::intern_key`] for a good guess.
     #[inline]
     pub(crate) fn key_is(&self, key: KeyOrdinal, scope: KeyScope, name: &[u8]) -> bool {
-        self.keys.get(key as usize).is_some_and(|key| is_key(key, &self.key_bytes, scope, name))
+        let is_key = |key: &KeyEntry| key.scope == scope && bytes_equal(self.key_name(key), name);
+        self.keys.get(key as usize).is_some_and(is_key)
     }
 
     /// The ordinal of a key, if it is known.
@@ -439,16 +436,9 @@ impl TermStore {
     }
 
     /// The term of that key and value, if there is one.
-    pub(crate) fn find_term(
-        &self,
-        key: KeyOrdinal,
-        code: u8,
-        value: &[u8],
-    ) -> Option<(TermOrdinal, &TermEntry)> {
+    pub(crate) fn find_term(&self, key: KeyOrdinal, code: u8, value: &[u8]) -> Option<TermOrdinal> {
         let hash = self.term_hash(code, value);
-        let term =
-            self.keys.get(key as usize)?.find_term(hash, &self.terms, &self.values, code, value)?;
-        Some((term, self.term(term)))
+        self.keys.get(key as usize)?.find_term(hash, &self.terms, &self.values, code, value)
     }
 
     /// All keys in order of appearance, the intrinsic ones first.
@@ -457,6 +447,7 @@ impl TermStore {
     }
 
     /// A key's bytes.
+    #[inline]
     pub(crate) fn key_name(&self, key: &KeyEntry) -> &[u8] {
         &self.key_bytes[key.offset as usize..][..key.length as usize]
     }
@@ -489,21 +480,14 @@ impl TermStore {
     }
 }
 
-#[inline]
-fn is_key(key: &KeyEntry, bytes: &[u8], scope: KeyScope, name: &[u8]) -> bool {
-    key.scope == scope && bytes_equal(&bytes[key.offset as usize..][..key.length as usize], name)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::term::code;
 
     fn rows(store: &TermStore, key: u32, value: &[u8], rows_max: u32) -> Vec<u32> {
-        let Some((_, term)) = store.find_term(key, code::STRING, value) else {
-            return Vec::new();
-        };
-        term.postings.rows(rows_max).to_vec()
+        let term = store.find_term(key, code::STRING, value).unwrap();
+        store.term(term).postings.rows(rows_max).to_vec()
     }
 
     #[test]

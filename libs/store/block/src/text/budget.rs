@@ -12,8 +12,8 @@ const STEPS_PER_ROW: usize = 16;
 /// A scan reads whole pages, so it passes up to about this many rows for each one that it needs.
 const ROWS_PER_PAGE: usize = 256;
 
-/// The lookup would cost more than a scan.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error("the lookup would cost more than a scan")]
 pub(super) struct BudgetExhausted;
 
 /// The steps that a lookup has left. A step tests one token, or reads one posting or position.

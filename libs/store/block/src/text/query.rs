@@ -119,14 +119,15 @@ fn flatten(expression: &Hir) -> Vec<&Hir> {
     }
 }
 
+/// Whether this is `.*`.
+pub(crate) fn is_wildcard(item: &Hir) -> bool {
+    matches!(item.kind(), HirKind::Repetition(repetition)
+        if (repetition.min, repetition.max) == (0, None) && *repetition.sub == Hir::dot(Dot::AnyChar))
+}
+
 /// The `x` of an expression `\A.*x.*\z`, which matches all texts that contain a match of `x`.
 fn strip_wildcards<'a>(items: &'a [&'a Hir]) -> Option<&'a [&'a Hir]> {
     let [start, before, inner @ .., after, end] = items else { return None };
-    let is_wildcard = |item: &Hir| {
-        matches!(item.kind(), HirKind::Repetition(repetition)
-            if (repetition.min, repetition.max) == (0, None)
-                && *repetition.sub == Hir::dot(Dot::AnyChar))
-    };
     let is_anchored = **start == Hir::look(Look::Start) && **end == Hir::look(Look::End);
     (is_anchored && is_wildcard(before) && is_wildcard(after)).then_some(inner)
 }

@@ -229,7 +229,7 @@ impl TextSearcher {
 fn within_budget<T>(step: impl FnOnce() -> LookupOutcome<T>) -> Result<Option<T>, BlockError> {
     match contain_panic(TERMS, step)? {
         Ok(value) => Ok(Some(value)),
-        Err(LookupError::TooExpensive) => Ok(None),
+        Err(LookupError::TooExpensive(_)) => Ok(None),
         Err(LookupError::Unreadable(error)) => Err(unreadable(error)),
     }
 }

@@ -117,23 +117,6 @@ mod tests {
     #[test]
     fn only_one_space_between_words_is_dropped() {
         let tokens: Vec<&str> = TokenIter(" a b  c, Größe 连接 رفض الاتصال").collect();
-        let expected = [
-            " ",
-            "a",
-            "b",
-            " ",
-            " ",
-            "c",
-            ",",
-            " ",
-            "Größe",
-            " ",
-            "连",
-            "接",
-            " ",
-            "رفض",
-            "الاتصال",
-        ];
-        assert_eq!(tokens, expected);
+        assert_eq!(tokens.join("|"), " |a|b| | |c|,| |Größe| |连|接| |رفض|الاتصال");
     }
 }

@@ -224,19 +224,16 @@ impl RollupBuilder {
                 self.intern_whole(&weight(*number))
             }
             (TRACE_STATE_WEIGHT.., _) => return None,
-            (column, Some(Static::Int(number))) => {
-                self.intern_text(&PEER_ATTRIBUTES[column].text(AnyValueView::Int(*number))?)
+            (column, value) => {
+                let value = match value? {
+                    Static::Int(number) => AnyValueView::Int(*number),
+                    Static::Float(number) => AnyValueView::Double(*number),
+                    Static::Bool(truth) => AnyValueView::Bool(*truth),
+                    Static::String(text) => AnyValueView::String(text),
+                    _ => return None,
+                };
+                self.intern_text(&PEER_ATTRIBUTES[column].text(value)?)
             }
-            (column, Some(Static::Float(number))) => {
-                self.intern_text(&PEER_ATTRIBUTES[column].text(AnyValueView::Double(*number))?)
-            }
-            (column, Some(Static::Bool(truth))) => {
-                self.intern_text(&PEER_ATTRIBUTES[column].text(AnyValueView::Bool(*truth))?)
-            }
-            (column, Some(Static::String(text))) => {
-                self.intern_text(&PEER_ATTRIBUTES[column].text(AnyValueView::String(text))?)
-            }
-            _ => return None,
         };
         Some(InternedValue(text.0))
     }

@@ -15,7 +15,9 @@ use super::layers::calls_of_several_libraries;
 use super::names::NameCategory;
 use crate::selection::service_hash;
 use crate::series::ConnectionType;
-use crate::span::{CLIENT, CONSUMER, ERROR, INTERNAL, RollupParent, RollupSpan, ancestors};
+use crate::span::{
+    CLIENT, CONSUMER, ERROR, INTERNAL, RollupParent, RollupSpan, ancestors, parent_of,
+};
 
 /// A query is compared with at most this many siblings that began before it and are still running.
 const OPEN_QUERIES_MAX: usize = 256;
@@ -53,7 +55,7 @@ impl RollupBuilder {
                     has_messaging_steps |= span.traits.purpose != SpanPurpose::Ordinary
                 }
                 Some(ConnectionType::Database) if Some(span.traits.library) == driver => {
-                    let parent = ancestors(sent, at).next();
+                    let parent = parent_of(sent, at);
                     match parent.filter(|parent| sent[*parent].calls_database()) {
                         Some(query) => {
                             span.kind = INTERNAL;
@@ -68,7 +70,7 @@ impl RollupBuilder {
                 }
                 _ if span.kind == CLIENT
                     && self.name_category(span.name) == NameCategory::CallStep
-                    && ancestors(sent, at).next().is_some_and(|parent| sent[parent].is_call()) =>
+                    && parent_of(sent, at).is_some_and(|parent| sent[parent].is_call()) =>
                 {
                     span.kind = INTERNAL
                 }
@@ -120,7 +122,7 @@ impl RollupBuilder {
         }
         let mut is_answered = vec![false; spans.len()];
         for at in 0..spans.len() {
-            if let Some(parent) = ancestors(spans, at).next() {
+            if let Some(parent) = parent_of(spans, at) {
                 is_answered[parent] |= spans[parent].starts_new_visit(&spans[at]);
             }
         }
@@ -271,9 +273,7 @@ fn normalize_messaging(sent: &[RollupSpan], spans: &mut [RollupSpan]) {
         };
         // Below the producer's span, it would still be a call from that.
         if spans[at].kind == INTERNAL
-            && ancestors(sent, at)
-                .next()
-                .is_some_and(|parent| sent[parent].service != sent[at].service)
+            && parent_of(sent, at).is_some_and(|parent| sent[parent].service != sent[at].service)
         {
             spans[at].parent = RollupParent::Missing;
         }

@@ -3,7 +3,6 @@
 use clew_model::semconv::LogRecordDigest;
 use clew_model::{SpanId, TraceId};
 
-use super::origins::parent_of;
 use super::{InternedSeries, RollupBuilder};
 use crate::exemplars::FailureExemplar;
 use crate::failures::{FailedSpan, TraceErrors};
@@ -11,7 +10,7 @@ use crate::identity::RequestKind;
 use crate::keys::{SeriesKey, SeriesShape, ServiceCache};
 use crate::minute::{Minute, to_minute};
 use crate::series::{FailureSeries, error_name};
-use crate::span::{RollupSpan, SERVER, ancestors};
+use crate::span::{RollupSpan, SERVER, ancestors, parent_of};
 
 /// A failure of the trace that a builder has just counted.
 #[derive(Debug)]

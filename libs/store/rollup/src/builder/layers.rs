@@ -9,9 +9,10 @@ use std::cmp::Reverse;
 
 use super::RollupBuilder;
 use super::calls::NormalizedTrace;
-use super::origins::parent_of;
 use crate::series::ConnectionType;
-use crate::span::{CLIENT, CONSUMER, ERROR, INTERNAL, RollupParent, RollupSpan, ancestors};
+use crate::span::{
+    CLIENT, CONSUMER, ERROR, INTERNAL, RollupParent, RollupSpan, ancestors, parent_of,
+};
 
 /// The innermost calls to addresses, if they come from several libraries. One of these may report
 /// the call of another as its sibling.

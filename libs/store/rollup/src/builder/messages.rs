@@ -81,13 +81,14 @@ impl RollupBuilder {
         self.count_message(ends, CallSide::ViaQueue, &RollupSpan { nanos: 0, ..*span });
     }
 
-    fn count_message(
+    pub(super) fn count_message(
         &mut self,
         (client, server): (ServiceId, ServiceId),
         side: CallSide,
         span: &RollupSpan,
     ) {
-        if self.trace_rules >= CountingRules::V2 && self.is_selected(SeriesFamily::Calls) {
+        let since = if side.is_by_queue() { CountingRules::V2 } else { CountingRules::V1 };
+        if self.trace_rules >= since && self.is_selected(SeriesFamily::Calls) {
             let series = InternedSeries::Call {
                 client,
                 server,

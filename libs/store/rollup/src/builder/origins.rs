@@ -5,20 +5,13 @@ use clew_model::semconv::CONNECTION_STEP_NAMES;
 use super::RollupBuilder;
 use super::calls::NormalizedTrace;
 use crate::failures::FailedSpan;
-use crate::span::{CONSUMER, INTERNAL, RollupParent, RollupSpan, SERVER};
+use crate::span::{CONSUMER, INTERNAL, RollupSpan, SERVER, parent_of};
 
 /// Node rounds the start of a span down to this, which moves its end as well.
 const CLOCK_STEP_NANOS: u64 = 1_000_000;
 
 /// A failed call may end this long after a parallel one that was cancelled because of it.
 const CANCELLATION_SLACK_NANOS: u64 = 10_000_000;
-
-pub(super) fn parent_of(spans: &[RollupSpan], at: usize) -> Option<usize> {
-    match spans[at].parent {
-        RollupParent::Span(parent) => Some(parent as usize).filter(|at| *at < spans.len()),
-        RollupParent::Root | RollupParent::Missing => None,
-    }
-}
 
 impl RollupBuilder {
     /// The failed spans that no other one explains.
@@ -115,23 +108,16 @@ fn mark_ancestors(spans: &[RollupSpan], failed: impl Iterator<Item = usize>) -> 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::span::{ERROR, ServiceId, SpanTraits, StringId};
+    use crate::span::{ERROR, RollupParent};
 
     /// Spans of which each is the child of the one before, given their kinds and whether they
     /// failed.
     fn chain(spans: &[(u8, bool)]) -> Vec<RollupSpan> {
         let span = |(at, &(kind, failed)): (u32, _)| RollupSpan {
-            service: ServiceId(0),
-            name: StringId(0),
             kind,
             status: if failed { ERROR } else { 0 },
-            start: 0,
-            nanos: 0,
-            bytes: 0,
             parent: at.checked_sub(1).map_or(RollupParent::Root, RollupParent::Span),
-            peer: None,
-            dimensions: None,
-            traits: SpanTraits::default(),
+            ..RollupSpan::default()
         };
         (0..).zip(spans).map(span).collect()
     }

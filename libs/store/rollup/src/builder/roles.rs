@@ -14,7 +14,7 @@ use crate::identity::{RequestClass, ServiceIdentity};
 use crate::options::RollupOptions;
 use crate::selection::RollupSelection;
 use crate::series::ConnectionType;
-use crate::span::{RollupParent, RollupSpan, SpanTraits, ancestors};
+use crate::span::{RollupParent, RollupSpan, parent_of};
 
 /// What the spans of one trace stand for, by their positions.
 #[derive(Debug)]
@@ -77,7 +77,7 @@ impl TraceRoles {
             span.has_connection(ConnectionType::Database)
                 && !span.is_call()
                 && !self.is_connect(at)
-                && ancestors(spans, at).next().is_some_and(|parent| spans[parent].calls_database())
+                && parent_of(spans, at).is_some_and(|parent| spans[parent].calls_database())
         })
     }
 
@@ -124,15 +124,12 @@ impl RollupBuilder {
                 status: u8::try_from(view.status_code).unwrap_or(0),
                 start: view.period().start,
                 nanos: view.duration_nanos(),
-                bytes: 0,
                 parent: match parent.and_then(|at| u32::try_from(at).ok()) {
                     Some(at) => RollupParent::Span(at),
                     None if view.span().is_some() && view.parent().is_none() => RollupParent::Root,
                     None => RollupParent::Missing,
                 },
-                peer: None,
-                dimensions: None,
-                traits: SpanTraits::default(),
+                ..RollupSpan::default()
             };
             self.complete_span(&mut span, resource, &attributes, at);
             spans.push(span);

@@ -14,7 +14,7 @@ use super::walker::{
 use super::{InternedSeries, RollupBuilder};
 use crate::families::{FamilySet, SeriesFamily};
 use crate::series::{CallSide, ConnectionType, USER_SERVICE};
-use crate::span::{CONSUMER, PRODUCER, RollupParent, RollupSpan, SERVER, ServiceId, ancestors};
+use crate::span::{CONSUMER, PRODUCER, RollupParent, RollupSpan, SERVER, ServiceId, parent_of};
 
 impl RollupBuilder {
     /// Counts a whole trace. The spans may be in any order, but there must be no duplicates.
@@ -74,12 +74,8 @@ impl RollupBuilder {
                 }
                 walk.visit_of[at] = ON_PATH;
                 walk.path.push(at);
-                match spans[at].parent {
-                    RollupParent::Span(parent) if (parent as usize) < spans.len() => {
-                        at = parent as usize
-                    }
-                    _ => break,
-                }
+                let Some(parent) = parent_of(spans, at) else { break };
+                at = parent;
             }
             while let Some(at) = walk.path.pop() {
                 walk.visit_of[at] = match above {
@@ -195,8 +191,11 @@ impl RollupBuilder {
             walk.mark_ancestors(spans, caller, MESSAGE_BELOW);
             self.count_delivery(client, served, walk.callers[caller].servers == 1);
         }
-        if client.kind == PRODUCER && self.trace_rules >= CountingRules::V1 {
-            self.count_queue_time(client, served);
+        if client.kind == PRODUCER {
+            // The time for which the message waited for its consumer, which cannot fail.
+            let nanos = served.start.saturating_sub(client.end());
+            let wait = RollupSpan { nanos, status: 0, ..*served };
+            self.count_message((client.service, served.service), CallSide::Queue, &wait);
         }
         if let Some(peer) = client.peer.filter(|peer| peer.connection == ConnectionType::Virtual)
             && !is_message
@@ -335,8 +334,7 @@ impl RollupBuilder {
             };
             // If the client marks a rejection as a failure, it counts in the gap.
             let client_failed = || {
-                ancestors(spans, visit.entry)
-                    .next()
+                parent_of(spans, visit.entry)
                     .is_some_and(|at| spans[at].is_call() && spans[at].failed())
             };
             let EventOutcome { failed, rejected } = EventOutcome::of_request(entry);

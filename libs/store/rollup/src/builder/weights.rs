@@ -3,17 +3,13 @@
 use clew_model::semconv::CountingRules;
 
 use super::RollupBuilder;
-use crate::dimensions::{self, Dimensions, put_weight};
+use crate::dimensions::{self, Dimensions};
 use crate::span::{RollupSpan, StringId};
 
 impl RollupBuilder {
     /// The [dimensions](RollupSpan::dimensions) of a span that has only a sampling weight.
     pub fn dimensions_for_weight(&mut self, weight: f64) -> StringId {
-        let mut entries = String::new();
-        if weight != 1.0 {
-            put_weight(&mut entries, &weight.to_string());
-        }
-        self.intern_whole(&entries)
+        self.intern_whole(&Dimensions::new([], weight).0)
     }
 
     /// A server's span with the weight of the call to it. Two services may sample at different rates.

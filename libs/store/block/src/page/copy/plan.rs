@@ -43,11 +43,6 @@ impl FieldCopyStep {
         FieldCopyStep { encoding, from, to: NONE, key: NONE, key_length }
     }
 
-    fn register_field(&mut self, field: &ShapeField, to: u32, terms: &mut TermStore) {
-        self.to = to;
-        self.key = field.intern_key(terms).unwrap_or(NONE);
-    }
-
     /// How many bytes an attribute with an encoded value of that length takes.
     #[inline]
     fn attribute_length(&self, value: usize) -> usize {
@@ -128,7 +123,8 @@ impl RowCopyPlan {
         for step in &mut self.steps {
             let field = input_shapes.fields().get(step.from as usize)?;
             before = shapes.field(before, field.encoding, field.in_event, &field.name)?;
-            step.register_field(field, before, terms);
+            step.to = before;
+            step.key = field.intern_key(terms).unwrap_or(NONE);
             ordinals.push(before);
         }
         self.shape = shapes.shape(&ordinals)?;

@@ -8,12 +8,12 @@ use super::plan::{FieldCopyStep, NONE};
 use crate::error::BlockError;
 use crate::page::SpanPage;
 use crate::page::assemble::missing_value_error;
-use crate::page::read_values::{FieldValues, StringColumnReader};
+use crate::page::read_values::StringColumnReader;
 use crate::page::shapes::FieldEncoding;
 use crate::page::write::PagesWriter;
-use crate::term::extract::{KeyPredictor, StandaloneFieldTerm, index_link, weight_term};
+use crate::term::extract::{KeyPredictor, StandaloneFieldTerm, TermExtractor, weight_term};
 use crate::term::store::{KeyOrdinal, TermOrdinal, TermStore};
-use crate::term::{TermBytes, code, encode_float, encode_int, text_term, value_terms};
+use crate::term::{code, text_term, value_terms};
 
 /// Resolves a dictionary ordinal or position that `RowCopier` recorded to its bytes.
 pub(super) fn resolve_bytes<'a>(
@@ -44,6 +44,17 @@ pub(super) struct DictionaryValueInfo {
 
 const UNKNOWN: DictionaryValueInfo = DictionaryValueInfo { term: NONE, is_unique_value: false };
 
+/// The cache entry of a value, if its column has a dictionary.
+#[inline]
+fn cached_term(
+    cache: &mut Vec<DictionaryValueInfo>,
+    distinct_count: Option<usize>,
+    ordinal: u64,
+) -> Option<&mut DictionaryValueInfo> {
+    cache.resize(distinct_count?, UNKNOWN);
+    Some(&mut cache[to_usize(ordinal)])
+}
+
 /// A value that is being copied.
 pub(super) struct CopiedValue<'a> {
     pub(super) page: &'a SpanPage,
@@ -66,16 +77,14 @@ impl CopiedValue<'_> {
         predictor: &mut KeyPredictor,
         pages: &mut PagesWriter,
     ) -> Result<(), BlockError> {
-        let Some(FieldValues::Bytes(strings)) = self.page.columns.get(self.step.from as usize)
-        else {
-            return Err(missing_value_error());
-        };
-        let value = resolve_bytes(strings, self.value, self.buffer)?;
+        let value = resolve_bytes(self.page.strings(self.step.from)?, self.value, self.buffer)?;
         pages.put_bytes(self.step.to, value);
         if let (Some((row, terms)), StandaloneFieldTerm::Link(link)) =
             (indexed, StandaloneFieldTerm::read(value))
         {
-            index_link(terms, predictor, link, row)?;
+            let mut extracted = TermExtractor::default();
+            extracted.read_link(terms, predictor, link)?;
+            extracted.apply(terms, row);
         }
         Ok(())
     }
@@ -88,57 +97,41 @@ impl CopiedValue<'_> {
         pages: &mut PagesWriter,
     ) -> Result<(), BlockError> {
         let step = self.step;
-        let Some(FieldValues::Bytes(strings)) = self.page.columns.get(step.from as usize) else {
-            return Err(missing_value_error());
-        };
-        let distinct_count = strings.distinct_count();
+        let strings = self.page.strings(step.from)?;
         let value = resolve_bytes(strings, self.value, self.buffer)?;
-        let Some((row, terms)) = indexed.filter(|_| step.key != NONE) else {
-            pages.put_bytes(step.to, value);
-            return Ok(());
-        };
-        if step.encoding == FieldEncoding::Other {
-            put_other(terms, step.key, value, row)?;
-            pages.put_bytes(step.to, value);
-            return Ok(());
-        }
-        if step.encoding == FieldEncoding::TraceState {
-            if let Some(weight) = std::str::from_utf8(value).ok().and_then(weight_term) {
-                terms.add_scalar(step.key, weight, row);
-            }
-            pages.put_bytes(step.to, value);
-            return Ok(());
-        }
-        if step.encoding == FieldEncoding::StatusMessage && value.is_empty() {
-            pages.put_bytes(step.to, value);
-            return Ok(());
-        }
-        terms.add_key_row(step.key, row);
-        let dictionary = distinct_count.map(|count| {
-            self.dictionary.resize(count, UNKNOWN);
-            &mut self.dictionary[to_usize(self.value)]
-        });
-        match dictionary {
-            Some(DictionaryValueInfo { term, is_unique_value }) if *term != NONE => {
-                terms.add_term_row(*term, row);
-                match is_unique_value {
-                    true => pages.put_term(step.to, *term, || value),
-                    false => drop(pages.put_bytes(step.to, value)),
+        match (indexed.filter(|_| step.key != NONE), step.encoding) {
+            (None, _) => {}
+            (_, FieldEncoding::StatusMessage) if value.is_empty() => {}
+            (Some((row, terms)), FieldEncoding::Other) => put_other(terms, step.key, value, row)?,
+            (Some((row, terms)), FieldEncoding::TraceState) => {
+                if let Some(weight) = std::str::from_utf8(value).ok().and_then(weight_term) {
+                    terms.add_scalar(step.key, weight, row);
                 }
             }
-            dictionary => {
-                if !is_utf8(value) {
-                    return Err(WireError::NotUtf8(1).into());
-                }
-                let (code, bytes) = text_term(value);
-                let term = terms.add(step.key, code, &bytes, row);
-                pages.put_bytes(step.to, value);
-                if let (Some(dictionary), Some(term)) = (dictionary, term) {
-                    *dictionary =
-                        DictionaryValueInfo { term, is_unique_value: code == code::STRING };
+            (Some((row, terms)), _) => {
+                terms.add_key_row(step.key, row);
+                match cached_term(self.dictionary, strings.distinct_count(), self.value) {
+                    Some(DictionaryValueInfo { term, is_unique_value }) if *term != NONE => {
+                        terms.add_term_row(*term, row);
+                        if *is_unique_value {
+                            pages.put_term(step.to, *term, || value);
+                            return Ok(());
+                        }
+                    }
+                    _ if !is_utf8(value) => return Err(WireError::NotUtf8(1).into()),
+                    cached => {
+                        let (code, bytes) = text_term(value);
+                        if let (Some(cached), Some(term)) =
+                            (cached, terms.add(step.key, code, &bytes, row))
+                        {
+                            *cached =
+                                DictionaryValueInfo { term, is_unique_value: code == code::STRING };
+                        }
+                    }
                 }
             }
         }
+        pages.put_bytes(step.to, value);
         Ok(())
     }
 
@@ -150,9 +143,7 @@ impl CopiedValue<'_> {
         pages: &mut PagesWriter,
     ) -> Result<(), BlockError> {
         let step = self.step;
-        let Some(FieldValues::Ints(ints)) = self.page.columns.get(step.from as usize) else {
-            return Err(missing_value_error());
-        };
+        let ints = self.page.ints(step.from)?;
         let distinct_count = ints.distinct_count();
         let value = match distinct_count {
             Some(_) => ints.distinct_at(to_usize(self.value)).ok_or_else(missing_value_error)?,
@@ -161,24 +152,15 @@ impl CopiedValue<'_> {
         pages.put_int(step.to, value);
         let Some((row, terms)) = indexed.filter(|_| step.key != NONE) else { return Ok(()) };
         terms.add_key_row(step.key, row);
-        let dictionary = distinct_count.map(|count| {
-            self.dictionary.resize(count, UNKNOWN);
-            &mut self.dictionary[to_usize(self.value)]
-        });
-        match dictionary {
+        match cached_term(self.dictionary, distinct_count, self.value) {
             Some(DictionaryValueInfo { term, .. }) if *term != NONE => {
                 terms.add_term_row(*term, row)
             }
-            dictionary => {
-                let (code, word) = match step.encoding {
-                    FieldEncoding::Double => {
-                        (code::FLOAT, encode_float(f64::from_bits(value.cast_unsigned())))
-                    }
-                    _ => (code::INT, encode_int(value)),
-                };
-                let term = terms.add(step.key, code, &TermBytes::Word(word), row);
-                if let (Some(dictionary), Some(term)) = (dictionary, term) {
-                    *dictionary = DictionaryValueInfo { term, is_unique_value: true };
+            cached => {
+                let (code, word) = step.encoding.number_term(value);
+                if let (Some(cached), Some(term)) = (cached, terms.add(step.key, code, &word, row))
+                {
+                    *cached = DictionaryValueInfo { term, is_unique_value: true };
                 }
             }
         }

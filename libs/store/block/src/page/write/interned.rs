@@ -69,14 +69,14 @@ impl PagesWriter {
         }
     }
 
-    /// Puts the shape and the values of `span`, whose stored form is `interned`.
+    /// Puts the values of `span`, whose stored form is `interned`, and returns its shape.
     #[inline]
     pub(super) fn put_interned(
         &mut self,
         interned: &InternedSpan<'_>,
         span: &PageSpan<'_>,
         columnar: &ColumnarFields,
-    ) -> Result<(), BlockError> {
+    ) -> Result<u32, BlockError> {
         let has_parent_row = columnar.parent == Some(span.parent_id);
         let (table, at) =
             (span.table as usize, interned.shape as usize * 2 + usize::from(has_parent_row));
@@ -110,8 +110,6 @@ impl PagesWriter {
                 ValueOrigin::ParentId => self.put_int(field, i64::from_le_bytes(span.parent_id)),
             }
         }
-        self.open.shapes.push(plan.shape);
-        self.mappings[table].plans[at] = Some(plan);
-        Ok(())
+        Ok(self.mappings[table].plans[at].insert(plan).shape)
     }
 }

@@ -28,22 +28,12 @@ const STEPS_PER_TERM: usize = 4;
 const COPIED_BYTES_PER_STEP: usize = 128;
 
 /// Why a lookup has no result.
+#[derive(Debug, thiserror::Error)]
 pub(super) enum LookupError {
-    Unreadable(io::Error),
-    /// The texts have to be scanned instead.
-    TooExpensive,
-}
-
-impl From<io::Error> for LookupError {
-    fn from(error: io::Error) -> LookupError {
-        LookupError::Unreadable(error)
-    }
-}
-
-impl From<BudgetExhausted> for LookupError {
-    fn from(_: BudgetExhausted) -> LookupError {
-        LookupError::TooExpensive
-    }
+    #[error(transparent)]
+    Unreadable(#[from] io::Error),
+    #[error("the texts have to be scanned instead")]
+    TooExpensive(#[from] BudgetExhausted),
 }
 
 pub(super) type LookupOutcome<T> = Result<T, LookupError>;

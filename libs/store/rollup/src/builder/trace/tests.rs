@@ -18,20 +18,19 @@ fn spans(builder: &mut RollupBuilder, rows: &[Row]) -> Vec<RollupSpan> {
         service: builder.service(service, ""),
         name: builder.intern_text(name),
         kind: number(*kind),
-        status: 0,
         start: start * MILLI,
         nanos: (end - start) * MILLI,
         bytes: 10,
         parent: parent.map_or(RollupParent::Root, RollupParent::Span),
-        peer: None,
-        dimensions: None,
-        traits: Default::default(),
+        ..RollupSpan::default()
     };
     rows.iter().map(span).collect()
 }
 
 /// The count, the number of failures, and the total duration in milliseconds of each series.
-fn shown(rollup: &Rollup) -> BTreeMap<String, (u64, u64, u64)> {
+type ShownStats = BTreeMap<String, (u64, u64, u64)>;
+
+fn shown(rollup: &Rollup) -> ShownStats {
     let named = |series: &RollupSeries| match series {
         RollupSeries::Operation { service, name, .. } => format!("{}: {name}", service.name),
         RollupSeries::Call { client, server, connection, side, .. } => {
@@ -52,10 +51,7 @@ fn shown(rollup: &Rollup) -> BTreeMap<String, (u64, u64, u64)> {
     minutes.map(|(s, f)| (named(s), (f.count, f.errors, f.nanos / MILLI))).collect()
 }
 
-fn count(
-    rows: &[Row],
-    change: impl Fn(&mut RollupBuilder, &mut [RollupSpan]),
-) -> BTreeMap<String, (u64, u64, u64)> {
+fn count(rows: &[Row], change: impl Fn(&mut RollupBuilder, &mut [RollupSpan])) -> ShownStats {
     let mut builder = RollupBuilder::new(RollupSelection::ALL);
     let mut spans = spans(&mut builder, rows);
     change(&mut builder, &mut spans);
@@ -74,15 +70,12 @@ fn count(
     found
 }
 
-fn lines(lines: &[(&str, (u64, u64, u64))]) -> BTreeMap<String, (u64, u64, u64)> {
+fn lines(lines: &[(&str, (u64, u64, u64))]) -> ShownStats {
     lines.iter().map(|(name, stats)| ((*name).to_owned(), *stats)).collect()
 }
 
 /// Leaves out operations, which are just the spans.
-fn without_spans(
-    found: BTreeMap<String, (u64, u64, u64)>,
-    services: &[&str],
-) -> BTreeMap<String, (u64, u64, u64)> {
+fn without_spans(found: ShownStats, services: &[&str]) -> ShownStats {
     let is_span =
         |name: &str| services.iter().any(|service| name.starts_with(&format!("{service}: ")));
     found.into_iter().filter(|(name, _)| !is_span(name)).collect()
@@ -125,12 +118,10 @@ fn servers_without_spans_are_known_by_their_clients() {
             ("shop", "unknown", kind::CLIENT, Some(0), 55, 70),
         ],
         |builder, spans| {
-            let peer = |connection, name| Some(UninstrumentedPeer { connection, name });
-            let (orders, mails) = (builder.intern_text("orders"), builder.intern_text("mails"));
-            spans[1].peer = peer(ConnectionType::Database, orders);
-            spans[2].peer = peer(ConnectionType::Database, orders);
+            set_peer(builder, &mut spans[1], ConnectionType::Database, "orders");
+            set_peer(builder, &mut spans[2], ConnectionType::Database, "orders");
             spans[2].status = ERROR;
-            spans[3].peer = peer(ConnectionType::Messaging, mails);
+            set_peer(builder, &mut spans[3], ConnectionType::Messaging, "mails");
         },
     );
     let expected = lines(&[
@@ -208,7 +199,7 @@ fn odd_parents_lose_no_span() {
     assert_eq!(found.len(), 2);
 }
 
-fn edges(found: &BTreeMap<String, (u64, u64, u64)>) -> Vec<(&str, u64)> {
+fn edges(found: &ShownStats) -> Vec<(&str, u64)> {
     let edges =
         found.iter().filter_map(|(name, stats)| Some((name.strip_suffix(" Server")?, stats.0)));
     edges.filter(|(name, _)| !name.starts_with(USER_SERVICE)).collect()
