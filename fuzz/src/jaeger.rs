@@ -2,10 +2,11 @@
 
 use bytes::Bytes;
 use clew_jaeger::{JaegerError, JaegerTrace};
-use clew_model::Trace;
 use clew_model::otlp::writer::OtlpRequest;
-use clew_model::otlp::{ScanLimits, regroup, scan};
+use clew_model::otlp::{ScanLimits, scan};
 use clew_model::wire::put_bytes_field;
+
+use crate::otlp::accepted_traces;
 
 const BYTES_MAX: usize = 1 << 20;
 
@@ -26,11 +27,9 @@ fn check_translation(translated: Result<OtlpRequest, JaegerError>) {
     let Ok(OtlpRequest { bytes, .. }) = translated else { return };
     assert!(bytes.len() <= BYTES_MAX);
     let scanned = scan(&Bytes::from(bytes), &ScanLimits::default()).unwrap();
-    for part in regroup(&scanned, |_| 0, 1) {
-        for trace in Trace::decode(&Bytes::from(part)).unwrap() {
-            let json = serde_json::to_vec(&JaegerTrace::from_otlp(&trace)).unwrap();
-            assert!(clew_jaeger::json_to_otlp(&json, usize::MAX).unwrap().rejected.is_empty());
-        }
+    for trace in accepted_traces(&scanned) {
+        let json = serde_json::to_vec(&JaegerTrace::from_otlp(&trace)).unwrap();
+        assert!(clew_jaeger::json_to_otlp(&json, usize::MAX).unwrap().rejected.is_empty());
     }
 }
 

@@ -1,10 +1,14 @@
 //! OTLP requests in JSON and protobuf. The property tests of `clew-model` include this file, too.
 
 use bytes::Bytes;
+use clew_model::otlp::envelope::{CHILDREN, RESOURCES, put_message, put_schema_url};
+use clew_model::otlp::plain_json::format_value;
+use clew_model::otlp::request::ScannedEnvelope;
 use clew_model::otlp::{
-    AnyValueView, IdStyle, ScanLimits, SpanView, json_to_protobuf, regroup, scan,
+    AnyValueView, IdStyle, ScanLimits, ScannedRequest, SpanView, json_to_protobuf, scan,
     unwrap_trace_response, write_resource_spans_json_as,
 };
+use clew_model::wire::put_bytes_field;
 use clew_model::{Trace, TraceId};
 
 /// Any bytes as OTLP/JSON: what is read can be scanned.
@@ -24,15 +28,27 @@ pub(crate) fn otlp_scan(data: &[u8]) {
     for span in &scanned.spans {
         check_span_fields(scanned.span_bytes(span), span.trace_id);
     }
-    let parts = regroup(&scanned, |id| usize::from(id.0[0]) % 3, 3);
-    let mut spans = 0;
-    for part in parts {
-        for trace in Trace::decode(&Bytes::from(part)).unwrap() {
-            spans += trace.spans.len();
-            check_trace_round_trip(trace);
-        }
+    let traces = accepted_traces(&scanned);
+    assert_eq!(traces.iter().map(|trace| trace.spans.len()).sum::<usize>(), scanned.spans.len());
+    traces.into_iter().for_each(check_trace_round_trip);
+}
+
+/// What a later stage reads of a request: its accepted spans, encoded again and decoded.
+pub(crate) fn accepted_traces(scanned: &ScannedRequest) -> Vec<Trace> {
+    let wrap = |envelope: &ScannedEnvelope, child: &[u8]| {
+        let mut out = Vec::new();
+        put_message(&mut out, &envelope.message);
+        put_bytes_field(&mut out, CHILDREN, child);
+        put_schema_url(&mut out, &envelope.schema_url);
+        out
+    };
+    let mut request = Vec::new();
+    for span in &scanned.spans {
+        let scope_spans = wrap(&scanned.scopes[span.scope as usize], scanned.span_bytes(span));
+        let resource_spans = wrap(&scanned.resources[span.resource as usize], &scope_spans);
+        put_bytes_field(&mut request, RESOURCES, &resource_spans);
     }
-    assert_eq!(spans, scanned.spans.len());
+    Trace::decode(&Bytes::from(request)).unwrap()
 }
 
 fn check_span_fields(raw: &[u8], id: TraceId) {
@@ -47,8 +63,8 @@ fn check_span_fields(raw: &[u8], id: TraceId) {
         attributes.extend(link.unwrap().attributes().map(Result::unwrap));
     }
     for attribute in attributes {
-        let json = clew_model::otlp::any_value_to_json(attribute.value);
-        assert_eq!(json == serde_json::json!({}), attribute.value == AnyValueView::Empty);
+        let json = format_value(attribute.value).unwrap();
+        assert_eq!(json == "null", attribute.value == AnyValueView::Empty);
     }
 }
 

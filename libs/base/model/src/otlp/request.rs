@@ -12,7 +12,6 @@
 
 mod check;
 mod limits;
-pub(crate) mod regroup;
 mod rejection;
 pub(crate) mod repair_utf8;
 
@@ -20,7 +19,6 @@ use bytes::Bytes;
 
 use self::check::{SpanDefect, check_resource_or_scope, check_span};
 pub use self::limits::{ScanLimits, VALUE_DEPTH_MAX};
-pub use self::regroup::regroup;
 pub use self::rejection::{RejectReason, Rejections};
 pub use self::repair_utf8::{repair_exceeds, repair_utf8};
 use super::IgnoredFields;

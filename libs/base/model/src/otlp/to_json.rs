@@ -10,7 +10,6 @@ use smallvec::SmallVec;
 
 use super::request::VALUE_DEPTH_MAX;
 use super::schema::{FieldDef, FieldKind, MessageDef, RESOURCE, SCOPE, SPAN};
-use super::view::{AnyValueView, array_elements, list_entries};
 use crate::ModelError;
 use crate::id::to_hex;
 use crate::trace::{ResourceGroup, ScopeGroup, Trace, group_spans};
@@ -62,40 +61,6 @@ pub fn stream_resource_spans_json(
     let out = &mut String::new();
     OtlpJsonWriter { ids, out }.write_resource_spans(&group_spans(&trace.spans), &mut drain)?;
     drain(out)
-}
-
-/// An attribute value in the JSON form of the search API, such as `{"intValue":"5"}`; an empty
-/// value is `{}`. What does not parse or lies deeper than [`VALUE_DEPTH_MAX`] becomes empty.
-pub fn any_value_to_json(value: AnyValueView<'_>) -> serde_json::Value {
-    json_value(value, VALUE_DEPTH_MAX)
-}
-
-fn json_value(value: AnyValueView<'_>, depth_left: u32) -> serde_json::Value {
-    use serde_json::{Value as Json, json};
-    let Some(depth_left) = depth_left.checked_sub(1) else { return json!({}) };
-    match value {
-        AnyValueView::Empty => json!({}),
-        AnyValueView::String(text) => json!({ "stringValue": text }),
-        AnyValueView::Bool(value) => json!({ "boolValue": value }),
-        AnyValueView::Int(value) => json!({ "intValue": value.to_string() }),
-        AnyValueView::Double(value) if value.is_finite() => json!({ "doubleValue": value }),
-        AnyValueView::Double(value) => json!({ "doubleValue": non_finite_name(value) }),
-        AnyValueView::Bytes(bytes) => json!({ "bytesValue": BASE64.encode(bytes) }),
-        AnyValueView::Array(raw) => {
-            let values: Vec<Json> = array_elements(raw)
-                .map_while(Result::ok)
-                .map(|element| json_value(element, depth_left))
-                .collect();
-            json!({ "arrayValue": { "values": values } })
-        }
-        AnyValueView::KeyValueList(raw) => {
-            let values: Vec<Json> = list_entries(raw)
-                .map_while(Result::ok)
-                .map(|entry| json!({ "key": entry.key, "value": json_value(entry.value, depth_left) }))
-                .collect();
-            json!({ "kvlistValue": { "values": values } })
-        }
-    }
 }
 
 fn non_finite_name(value: f64) -> &'static str {

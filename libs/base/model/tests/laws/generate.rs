@@ -344,7 +344,7 @@ fn base64(bytes: &[u8]) -> String {
     base64::engine::general_purpose::STANDARD.encode(bytes)
 }
 
-pub(crate) fn value_json(value: &TestValue) -> Json {
+fn value_json(value: &TestValue) -> Json {
     match value {
         TestValue::Empty => json!({}),
         TestValue::Text(text) => json!({ "stringValue": text }),

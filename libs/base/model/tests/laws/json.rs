@@ -2,13 +2,11 @@
 
 use bytes::Bytes;
 use clew_model::Trace;
-use clew_model::otlp::{
-    IdStyle, ScanLimits, any_value_to_json, json_to_protobuf, write_resource_spans_json_as,
-};
+use clew_model::otlp::{IdStyle, ScanLimits, json_to_protobuf, write_resource_spans_json_as};
 use proptest::prelude::*;
 use serde_json::Value as Json;
 
-use crate::generate::{Span, otlp_json, protobuf, request, span, span_json, value_json};
+use crate::generate::{Span, otlp_json, protobuf, request, span, span_json};
 
 fn print_json(trace: &Trace, ids: IdStyle) -> String {
     let mut out = String::new();
@@ -40,23 +38,6 @@ fn with_values(json: &Json) -> Json {
             }
             Json::Object(members)
         }
-        other => other.clone(),
-    }
-}
-
-/// The same without empty keys and lists, which the search form prints and protobuf-JSON does not.
-fn without_empties(json: &Json) -> Json {
-    match json {
-        Json::Array(items) => items.iter().map(without_empties).collect(),
-        Json::Object(members) => members
-            .iter()
-            .filter(|(name, value)| match name.as_str() {
-                "key" => **value != "",
-                "values" => **value != Json::Array(Vec::new()),
-                _ => true,
-            })
-            .map(|(name, value)| (name.clone(), without_empties(value)))
-            .collect(),
         other => other.clone(),
     }
 }
@@ -178,17 +159,5 @@ proptest! {
             }
         }
         prop_assert_eq!(with_values(&hex), base64);
-    }
-
-    #[test]
-    fn values_for_search_are_those_of_the_span(span in span()) {
-        let bytes = span.protobuf();
-        let view = clew_model::otlp::SpanView::parse(&bytes).unwrap();
-        for (found, sent) in view.attributes().zip(&span.attributes) {
-            let found = found.unwrap();
-            prop_assert_eq!(found.key, &sent.key);
-            let found = without_empties(&any_value_to_json(found.value));
-            prop_assert_eq!(found, without_empties(&value_json(&sent.value)));
-        }
     }
 }

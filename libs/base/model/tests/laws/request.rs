@@ -1,36 +1,12 @@
-//! Laws of scanning and regrouping a request.
-
-use std::collections::BTreeMap;
+//! Laws of scanning a request.
 
 use bytes::Bytes;
-use clew_model::otlp::{RejectReason, ScanLimits, ScannedRequest, SpanView, regroup, scan};
+use clew_model::otlp::view::{AnyValueView, KeyValueView, array_elements, list_entries};
+use clew_model::otlp::{RejectReason, ScanLimits, ScannedRequest, SpanView, scan};
 use clew_model::wire::put_bytes_field;
 use proptest::prelude::*;
 
-use crate::generate::{Resource, protobuf, protobuf_with, request};
-
-/// A span with its resource, scope and their schema URLs.
-type SpanWithContext = [Vec<u8>; 5];
-
-/// How often each span occurs.
-fn span_histogram(scans: &[ScannedRequest]) -> BTreeMap<SpanWithContext, usize> {
-    let mut counts = BTreeMap::new();
-    for scan in scans {
-        for span in &scan.spans {
-            let resource = &scan.resources[span.resource as usize];
-            let scope = &scan.scopes[span.scope as usize];
-            let described = [
-                resource.message.to_vec(),
-                resource.schema_url.to_vec(),
-                scope.message.to_vec(),
-                scope.schema_url.to_vec(),
-                scan.span_bytes(span).to_vec(),
-            ];
-            *counts.entry(described).or_default() += 1;
-        }
-    }
-    counts
-}
+use crate::generate::{KeyValue, Resource, TestValue, protobuf, protobuf_with, request, span};
 
 fn scan_bytes(bytes: Vec<u8>) -> ScannedRequest {
     scan(&Bytes::from(bytes), &ScanLimits::default()).unwrap()
@@ -38,6 +14,27 @@ fn scan_bytes(bytes: Vec<u8>) -> ScannedRequest {
 
 fn span_count(request: &[Resource]) -> usize {
     request.iter().flat_map(|r| &r.scopes).map(|s| s.spans.len()).sum()
+}
+
+fn read_pair(pair: KeyValueView<'_>) -> KeyValue {
+    KeyValue { key: pair.key.to_owned(), value: read_value(pair.value) }
+}
+
+fn read_value(value: AnyValueView<'_>) -> TestValue {
+    match value {
+        AnyValueView::Empty => TestValue::Empty,
+        AnyValueView::String(text) => TestValue::Text(text.to_owned()),
+        AnyValueView::Bool(value) => TestValue::Bool(value),
+        AnyValueView::Int(value) => TestValue::Int(value),
+        AnyValueView::Double(value) => TestValue::Double(value),
+        AnyValueView::Bytes(bytes) => TestValue::Bytes(bytes.to_vec()),
+        AnyValueView::Array(raw) => {
+            TestValue::Array(array_elements(raw).flatten().map(read_value).collect())
+        }
+        AnyValueView::KeyValueList(raw) => {
+            TestValue::List(list_entries(raw).flatten().map(read_pair).collect())
+        }
+    }
 }
 
 proptest! {
@@ -57,26 +54,12 @@ proptest! {
     }
 
     #[test]
-    fn regrouping_loses_and_doubles_nothing(request in request(), destinations in 1usize..5) {
-        let whole = scan_bytes(protobuf(&request));
-        let pick = |id: clew_model::TraceId| usize::from(id.0[3]) * 7 % destinations;
-        let parts: Vec<ScannedRequest> = regroup(&whole, pick, destinations).into_iter().map(scan_bytes).collect();
-        prop_assert_eq!(parts.len(), destinations);
-        for (destination, part) in parts.iter().enumerate() {
-            prop_assert!(part.rejected.is_empty());
-            prop_assert!(part.spans.iter().all(|span| pick(span.trace_id) == destination));
-        }
-        prop_assert_eq!(span_histogram(&parts), span_histogram(&[whole]));
-    }
-
-    #[test]
-    fn regrouping_to_one_destination_keeps_the_order(request in request()) {
-        let whole = scan_bytes(protobuf(&request));
-        let one = scan_bytes(regroup(&whole, |_| 0, 1).remove(0));
-        let bytes = |scan: &ScannedRequest| -> Vec<Vec<u8>> {
-            scan.spans.iter().map(|span| scan.span_bytes(span).to_vec()).collect()
-        };
-        prop_assert_eq!(bytes(&one), bytes(&whole));
+    fn attribute_values_are_read_as_they_were_sent(span in span()) {
+        let bytes = span.protobuf();
+        let view = SpanView::parse(&bytes).unwrap();
+        let found: Vec<_> = view.attributes().map(|pair| read_pair(pair.unwrap())).collect();
+        // As text, because NaN does not equal itself.
+        prop_assert_eq!(format!("{found:?}"), format!("{:?}", span.attributes));
     }
 
     #[test]

@@ -211,23 +211,11 @@ fn invalid_utf8_is_repaired_in_every_string() {
 }
 
 #[test]
-fn regrouping_splits_by_trace_and_keeps_descriptions() {
-    let other = span_with_ids(&[9; 16], &[3; 8]);
-    let body = wrap_in_request(
-        Some(b"\x10\x07"),
-        Some(b"\x0a\x01n"),
-        &[valid_span(1), other, valid_span(2)],
-    );
-    let scanned = scan_valid(body);
-    let parts = regroup(&scanned, |id| usize::from(id == TraceId([9; 16])) * 2, 3);
-    assert_eq!(parts.len(), 3);
-    assert!(parts[1].is_empty());
-    let first = scan_valid(parts[0].clone());
-    assert_eq!(first.spans.len(), 2);
-    assert_eq!(&first.resources[0].message[..], b"\x10\x07");
-    assert_eq!(&first.scopes[0].message[..], b"\x0a\x01n");
-    assert_eq!(first.span_bytes(&first.spans[1]), valid_span(2));
-    assert!(regroup(&scanned, |_| 0, 0).is_empty());
-    let all = regroup(&scanned, |_| usize::MAX, 2);
-    assert!(all[0].is_empty() && !all[1].is_empty());
+fn spans_keep_their_resource_and_scope() {
+    let spans = [valid_span(1), valid_span(2)];
+    let scanned = scan_valid(wrap_in_request(Some(b"\x10\x07"), Some(b"\x0a\x01n"), &spans));
+    assert_eq!(scanned.spans.len(), 2);
+    assert_eq!(&scanned.resources[0].message[..], b"\x10\x07");
+    assert_eq!(&scanned.scopes[0].message[..], b"\x0a\x01n");
+    assert_eq!(scanned.span_bytes(&scanned.spans[1]), valid_span(2));
 }

@@ -104,27 +104,6 @@ fn damage_is_an_error() {
     }
     let span = bytes_field(9, &bytes_field(2, &value));
     assert_eq!(print(span), Err(ModelError::Damaged(WireError::TooDeep)));
-    assert!(any_value_to_json(AnyValueView::parse(&value).unwrap()).to_string().len() > 100);
-}
-
-#[test]
-fn values_for_search() {
-    let json = |value| any_value_to_json(value).to_string();
-    assert_eq!(json(AnyValueView::String("a\"b")), r#"{"stringValue":"a\"b"}"#);
-    assert_eq!(json(AnyValueView::Int(i64::MIN)), r#"{"intValue":"-9223372036854775808"}"#);
-    assert_eq!(json(AnyValueView::Double(1.5)), r#"{"doubleValue":1.5}"#);
-    assert_eq!(json(AnyValueView::Double(f64::NEG_INFINITY)), r#"{"doubleValue":"-Infinity"}"#);
-    assert_eq!(json(AnyValueView::Bool(false)), r#"{"boolValue":false}"#);
-    assert_eq!(json(AnyValueView::Bytes(b"\0\xff")), r#"{"bytesValue":"AP8="}"#);
-    assert_eq!(json(AnyValueView::Empty), "{}");
-    assert_eq!(
-        json(AnyValueView::Array(b"\x0a\x02\x18\x05\x0a\x00")),
-        r#"{"arrayValue":{"values":[{"intValue":"5"},{}]}}"#
-    );
-    assert_eq!(
-        json(AnyValueView::KeyValueList(b"\x0a\x07\x0a\x01k\x12\x02\x10\x01")),
-        r#"{"kvlistValue":{"values":[{"key":"k","value":{"boolValue":true}}]}}"#
-    );
 }
 
 #[test]
