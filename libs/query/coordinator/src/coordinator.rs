@@ -7,7 +7,8 @@ use clew_bucket::Bucket;
 use clew_catalog::CatalogRequest;
 use clew_cluster_client::MetastoreClient;
 use clew_engine::DiskCache;
-use clew_net::rpc::Channel;
+use clew_net::rpc::{Channel, MESSAGE_BYTES_MAX};
+use clew_proto::metastore::v1::compaction_service_client::CompactionServiceClient;
 use clew_rollup::RollupOptions;
 use clew_runtime::{Clock, Deps, Rng, ServiceError};
 use futures::future::BoxFuture;
@@ -92,6 +93,11 @@ impl QueryCoordinator {
     ) -> Result<R::Response, ServiceError> {
         let applied = self.catalog.apply(request).await;
         applied.map_err(|error| error.into_service_error(refused))
+    }
+
+    pub(crate) fn compaction_client(&self) -> CompactionServiceClient<Channel> {
+        CompactionServiceClient::new(self.metastore.clone())
+            .max_decoding_message_size(MESSAGE_BYTES_MAX)
     }
 
     /// Reads the catalog, on which queries fall back while the metastore is unavailable.

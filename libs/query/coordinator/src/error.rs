@@ -1,6 +1,5 @@
 //! Why the coordinator refuses a request.
 
-use clew_engine::QueryError;
 use clew_model::ErrorKind;
 use clew_runtime::ServiceError;
 use clew_runtime::memory_budget::OVER_SHARE;
@@ -107,12 +106,4 @@ pub fn promql_error(error: clew_promql::PromqlError) -> ServiceError {
 /// another status than a syntax error.
 pub fn is_evaluation_error(error: &ServiceError) -> bool {
     [PROMQL_EVALUATION, PROMQL_SERIES].contains(&error.reason.as_str())
-}
-
-/// Converts an error of the query engine, so that it can be sent to other processes.
-pub(crate) fn to_service_error(error: QueryError) -> ServiceError {
-    match error {
-        QueryError::Memory(refused) => refused.into(),
-        _ => ServiceError::new(error.kind(), error.reason(), error.to_string()),
-    }
 }

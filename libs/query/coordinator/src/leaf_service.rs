@@ -21,7 +21,7 @@ use tokio::sync::Semaphore;
 use tonic::{Request, Response, Status};
 
 use crate::coordinator::QueryCoordinator;
-use crate::error::{invalid_request, to_service_error};
+use crate::error::invalid_request;
 use crate::fanout::block_set;
 use crate::fanout::context::QueryContext;
 use crate::fanout::scope::QueryScope;
@@ -126,7 +126,7 @@ impl RemoteQuery {
 }
 
 fn decode_set(ids: &[u8]) -> Result<SplitSet, ServiceError> {
-    decode_ids(ids).map(SplitSet::from_iter).map_err(to_service_error)
+    Ok(SplitSet::from_iter(decode_ids(ids)?))
 }
 
 impl QueryContext {
@@ -185,7 +185,7 @@ impl QueryContext {
                 scope.respond(&MetricsScan::new(self, query, request)?, deferred).await
             }
             LeafOperation::Rollup(request) => {
-                let plan = RollupPlan::from_request(&request).map_err(to_service_error)?;
+                let plan = RollupPlan::from_request(&request)?;
                 scope.respond(&plan, deferred).await
             }
             LeafOperation::Fetch(_) | LeafOperation::CopyPeriod(_) | LeafOperation::Extents(_) => {

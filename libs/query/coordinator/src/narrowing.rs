@@ -17,7 +17,7 @@ use futures::future::join_all;
 use futures::stream::{self, StreamExt};
 
 use crate::cost::StepCost;
-use crate::error::{ReadResult, to_service_error};
+use crate::error::ReadResult;
 use crate::fanout::leaf_query::SearchLeafQuery;
 use crate::fanout::scope::QueryScope;
 use crate::partial::missing::MissingSources;
@@ -197,7 +197,7 @@ impl QueryScope<'_> {
             spans_per_spanset: 1,
             ..SearchRequest::default()
         };
-        let plan = SearchPlan::new(&selector.query, &request).map_err(to_service_error)?;
+        let plan = SearchPlan::new(&selector.query, &request)?;
         let query = SearchLeafQuery { request: &request, plan: &plan, deadline: None };
         let mut heads = self.snapshot.with_sources(Vec::new(), |_| true);
         if selector.reads_logs {

@@ -12,7 +12,6 @@ use clew_runtime::ServiceError;
 use clew_traceql::ParsedQuery;
 
 use crate::config::QueryConfig;
-use crate::error::to_service_error;
 
 /// The time that the steps of a grid cover.
 pub(crate) fn grid_range(grid: StepGrid) -> TimeRange {
@@ -51,7 +50,7 @@ pub struct SearchRequest {
 
 impl SearchRequest {
     pub(crate) fn plan(&self, config: &QueryConfig) -> Result<SearchPlan, ServiceError> {
-        SearchPlan::new(&self.query, &to_leaf_request(self, config)).map_err(to_service_error)
+        Ok(SearchPlan::new(&self.query, &to_leaf_request(self, config))?)
     }
 
     /// The part of the range that earlier pages have not covered.

@@ -10,7 +10,7 @@ mod merged;
 mod reader;
 mod store;
 mod subtotal_cache;
-mod subtotal_range;
+mod subtotals;
 mod tasks;
 mod writer;
 

@@ -2,7 +2,7 @@
 //! their cut, and report what could not be read.
 
 use async_trait::async_trait;
-use clew_model::{ErrorKind, TenantId};
+use clew_model::{ErrorKind, TenantId, TimeRange};
 use clew_rollup::FamilySet;
 use clew_runtime::ServiceError;
 use futures::FutureExt;
@@ -10,6 +10,7 @@ use futures::stream::{self, StreamExt};
 
 use crate::coordinator::QueryCoordinator;
 use crate::error::{RESTARTS_MAX, ReadResult, is_request_error, unless_restarted};
+use crate::fanout::scope::QueryScope;
 use crate::freshness::ReadFreshness;
 use crate::partial::missing::{MissingSources, PartialResult};
 use crate::snapshot::selection::ShardSelection;
@@ -33,13 +34,11 @@ pub(crate) trait SnapshotRead: Send + Sync {
         None
     }
 
-    /// Reads a snapshot. Sources that cannot be read are added to `missing`. In the `last` attempt,
+    /// Sources that cannot be read are added to `missing`. In the [last](QueryScope::last) attempt,
     /// this includes shards that were flushed in the meantime.
     async fn read(
         &self,
-        coordinator: &QueryCoordinator,
-        snapshot: &TenantSnapshot,
-        last: bool,
+        scope: QueryScope<'_>,
         missing: &mut MissingSources,
     ) -> ReadResult<Self::Value>;
 }
@@ -49,11 +48,12 @@ impl QueryCoordinator {
     pub(crate) async fn run<R: SnapshotRead>(
         &self,
         tenants: &[TenantId],
+        range: TimeRange,
         read: &R,
     ) -> Result<(Vec<R::Value>, MissingSources), ServiceError> {
         let mut runs = Vec::new();
         for tenant in tenants {
-            runs.push(self.retry_until_stable(tenant, read).boxed());
+            runs.push(self.retry_until_stable(tenant, range, read).boxed());
         }
         let runs = stream::iter(runs).buffered(TENANTS_AT_ONCE).collect().await;
         join_tenants(tenants, runs)
@@ -63,13 +63,14 @@ impl QueryCoordinator {
     async fn retry_until_stable<R: SnapshotRead>(
         &self,
         tenant: &TenantId,
+        range: TimeRange,
         read: &R,
     ) -> Result<PartialResult<R::Value>, ServiceError> {
         if let Some(families) = read.families()
             && let Some((snapshot, complete_at)) =
                 Box::pin(self.rollup_store.head_sums.snapshot(&self.context, tenant, families))
                     .await
-            && let Some(result) = self.read_snapshot(read, snapshot, false).await?
+            && let Some(result) = self.read_snapshot(read, snapshot, range, false).await?
         {
             ReadFreshness::current().inspect(|freshness| freshness.record(complete_at));
             self.context.metrics.head_sum_reads.inc();
@@ -79,7 +80,7 @@ impl QueryCoordinator {
         loop {
             let snapshot = self.context.snapshots.take(tenant, read.shards()).await?;
             if let Some(result) =
-                self.read_snapshot(read, snapshot, restarts == RESTARTS_MAX).await?
+                self.read_snapshot(read, snapshot, range, restarts == RESTARTS_MAX).await?
             {
                 return Ok(result);
             }
@@ -93,22 +94,19 @@ impl QueryCoordinator {
         &self,
         read: &R,
         mut snapshot: TenantSnapshot,
+        range: TimeRange,
         last: bool,
     ) -> Result<Option<PartialResult<R::Value>>, ServiceError> {
         let mut missing = std::mem::take(&mut snapshot.missing);
-        match unless_restarted(read.read(self, &snapshot, last, &mut missing).await)? {
+        let scope = QueryScope::new(&self.context, &snapshot, range, last);
+        match unless_restarted(read.read(scope, &mut missing).await)? {
             Some(_) if snapshot.is_nothing_readable(&missing) => {
-                Err(nothing_readable_error(&missing))
+                let why = missing.message().unwrap_or_default();
+                Err(ServiceError::new(ErrorKind::Unavailable, "nothing_readable", why))
             }
             value => Ok(value.map(|value| PartialResult { value, missing })),
         }
     }
-}
-
-/// The error if nothing could be read.
-fn nothing_readable_error(missing: &MissingSources) -> ServiceError {
-    let why = missing.message().unwrap_or_default();
-    ServiceError::new(ErrorKind::Unavailable, "nothing_readable", why)
 }
 
 /// Collects the results of all tenants. Fails only if there are none.

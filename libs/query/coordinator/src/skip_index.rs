@@ -90,8 +90,10 @@ impl ShardBlocks {
         kind: SkipIndexKind,
         blocks: Vec<BlockRef>,
     ) -> Vec<ShardBlocks> {
-        let seed =
-            snapshot.cluster().map(|cluster| SkipIndexKey::tenant_seed(cluster, &snapshot.tenant));
+        let seed = snapshot
+            .view
+            .cluster
+            .map(|cluster| SkipIndexKey::tenant_seed(cluster, &snapshot.tenant));
         let mut by_shard: BTreeMap<ShardId, Vec<BlockRef>> = BTreeMap::new();
         for block in blocks {
             by_shard.entry(block.object.shard()).or_default().push(block);

@@ -10,8 +10,6 @@ use clew_catalog::{
     RequestId,
 };
 use clew_model::{ErrorKind, TenantId, TraceId};
-use clew_net::rpc::MESSAGE_BYTES_MAX;
-use clew_proto::metastore::v1::compaction_service_client::CompactionServiceClient;
 use clew_proto::metastore::v1::{DeletionRecord, DeletionsRequest};
 use clew_proto::shard::v1::FlushRequest;
 use clew_runtime::ServiceError;
@@ -194,10 +192,8 @@ impl QueryCoordinator {
     /// # Errors
     /// [`ServiceError`] if the metastore is unavailable.
     pub async fn deletions(&self, tenant: &TenantId) -> Result<Vec<DeletionRecord>, ServiceError> {
-        let mut client = CompactionServiceClient::new(self.metastore.clone())
-            .max_decoding_message_size(MESSAGE_BYTES_MAX);
         let request = DeletionsRequest { tenant: tenant.to_string() };
-        Ok(client.deletions(request).await?.into_inner().deletions)
+        Ok(self.compaction_client().deletions(request).await?.into_inner().deletions)
     }
 
     /// The matching traces, up to the size of one batch.

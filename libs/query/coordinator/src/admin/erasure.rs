@@ -6,7 +6,6 @@ use clew_catalog::{ConfirmErased, CopyHolder, PendingErasures};
 use clew_engine::DiskCache;
 use clew_model::{ErrorKind, TenantId};
 use clew_proto::metastore::v1::CheckRequest;
-use clew_proto::metastore::v1::compaction_service_client::CompactionServiceClient;
 use clew_runtime::{ServiceError, StopToken};
 use futures::future::BoxFuture;
 
@@ -75,7 +74,7 @@ impl QueryCoordinator {
     async fn erase_disk_cache(&self, disk: Option<&DiskCache>) -> Result<(), ServiceError> {
         let Some(disk) = disk else { return Ok(()) };
         let mut gone = disk.objects();
-        let mut client = CompactionServiceClient::new(self.metastore.clone());
+        let mut client = self.compaction_client();
         for objects in Vec::from_iter(gone.clone()).chunks(CHECK_BATCH_SIZE) {
             let check = client.check(CheckRequest { objects: objects.to_vec() });
             for object in self.catalog.call(Box::pin(check)).await?.registered {

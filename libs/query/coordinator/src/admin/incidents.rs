@@ -7,7 +7,6 @@ use clew_catalog::{PutIncident, RoleSet, SetMute, Topology};
 use clew_model::TenantId;
 use clew_net::rpc::MESSAGE_BYTES_MAX;
 use clew_proto::metastore::v1::cluster_service_client::ClusterServiceClient;
-use clew_proto::metastore::v1::compaction_service_client::CompactionServiceClient;
 use clew_proto::metastore::v1::{
     IncidentsRequest, IncidentsResponse, NodeStatus, StatusRequest, WatchRequest,
 };
@@ -31,9 +30,7 @@ impl QueryCoordinator {
         &self,
         request: IncidentsRequest,
     ) -> Result<IncidentsResponse, ServiceError> {
-        let mut client = CompactionServiceClient::new(self.metastore.clone())
-            .max_decoding_message_size(MESSAGE_BYTES_MAX);
-        self.catalog.call(Box::pin(client.incidents(request))).await
+        self.catalog.call(Box::pin(self.compaction_client().incidents(request))).await
     }
 
     /// Returns `false` if somebody else was first.

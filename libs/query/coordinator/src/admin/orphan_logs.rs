@@ -19,7 +19,6 @@ use crate::queries::search::SearchRead;
 use crate::request::SearchRequest;
 use crate::run::SnapshotRead;
 use crate::snapshot::selection::ShardSelection;
-use crate::snapshot::tenant::TenantSnapshot;
 
 /// The number of traces whose spans are looked for at once.
 const FETCH_TRACES: usize = 256;
@@ -33,7 +32,8 @@ impl QueryCoordinator {
         with_spans: &[TraceId],
     ) -> Result<Vec<TraceId>, ServiceError> {
         let read = OrphanLogSearch { search, with_spans };
-        let (found, missing) = self.run(std::slice::from_ref(tenant), &read).await?;
+        let range = search.range.unwrap_or(TimeRange::ALL);
+        let (found, missing) = self.run(std::slice::from_ref(tenant), range, &read).await?;
         require_complete(&missing)?;
         Ok(found.concat())
     }
@@ -50,15 +50,13 @@ impl SnapshotRead for OrphanLogSearch<'_> {
 
     async fn read(
         &self,
-        coordinator: &QueryCoordinator,
-        snapshot: &TenantSnapshot,
-        last: bool,
+        scope: QueryScope<'_>,
         missing: &mut MissingSources,
     ) -> ReadResult<Vec<TraceId>> {
-        let (logs, range) = (snapshot.logs(), self.search.range.unwrap_or(TimeRange::ALL));
-        let scope = QueryScope::new(&coordinator.context, &logs, range, last);
-        let blocks = scope.marked_blocks();
-        let lists = scope.query_leaves(&blocks, &SplitIdsLeafQuery, missing).await?;
+        let logs = scope.snapshot.logs();
+        let of_logs = scope.with_snapshot(&logs);
+        let lists =
+            of_logs.query_leaves(&of_logs.marked_blocks(), &SplitIdsLeafQuery, missing).await?;
         let mut detached: BTreeSet<TraceId> = lists.into_iter().flatten().collect();
         for id in self.with_spans {
             detached.remove(id);
@@ -72,7 +70,7 @@ impl SnapshotRead for OrphanLogSearch<'_> {
                 page: Some(page),
                 ..self.search.clone()
             };
-            let plan = &search.plan(&coordinator.context.config.query)?;
+            let plan = &search.plan(&scope.context.config.query)?;
             if plan.is_empty() {
                 break;
             }
@@ -84,14 +82,14 @@ impl SnapshotRead for OrphanLogSearch<'_> {
                 progress: &SearchProgress::default(),
                 shards: ShardSelection::All,
             };
-            let found = read.read(coordinator, &logs, last, missing).await?.response.traces;
+            let remaining = of_logs.with_range(search.remaining_range());
+            let found = read.read(remaining, missing).await?.response.traces;
             let ids = found.iter().filter_map(|trace| TraceId::from_wire(&trace.trace_id));
             let mut ids: Vec<TraceId> = ids.filter(|id| detached.remove(id)).collect();
             ids.sort_unstable();
             for ids in ids.chunks(FETCH_TRACES) {
                 let fetch = FetchLeafQuery { ids, detail: FetchDetail::Spans };
-                let spans = QueryScope::new(&coordinator.context, snapshot, TimeRange::ALL, last)
-                    .gather_fragments(fetch, missing);
+                let spans = scope.with_range(TimeRange::ALL).gather_fragments(fetch, missing);
                 let spans = spans.await?.traces;
                 orphans.extend(ids.iter().filter(|id| spans.iter().all(|trace| trace.id != **id)));
             }

@@ -2,7 +2,6 @@
 
 use clew_catalog::{FeatureLevel, SetSampling, SettingVersion, TenantSampling};
 use clew_model::TenantId;
-use clew_proto::metastore::v1::compaction_service_client::CompactionServiceClient;
 use clew_proto::metastore::v1::{SamplingRequest, SamplingResponse};
 use clew_runtime::ServiceError;
 
@@ -17,8 +16,8 @@ impl QueryCoordinator {
         &self,
         tenant: &TenantId,
     ) -> Result<Option<SamplingResponse>, ServiceError> {
-        let mut client = CompactionServiceClient::new(self.metastore.clone());
-        let response = client.sampling(SamplingRequest { tenant: tenant.to_string() }).await?;
+        let request = SamplingRequest { tenant: tenant.to_string() };
+        let response = self.compaction_client().sampling(request).await?;
         Ok(Some(response.into_inner()).filter(|response| response.is_set))
     }
 

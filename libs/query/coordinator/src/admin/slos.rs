@@ -6,9 +6,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use clew_catalog::{DeletionId, RecordSlo, SetSlo, SettingVersion};
 use clew_model::TenantId;
-use clew_net::rpc::MESSAGE_BYTES_MAX;
-use clew_proto::metastore::v1::compaction_service_client::CompactionServiceClient;
-use clew_proto::metastore::v1::{SlosRequest, SlosResponse, StoredSlo};
+use clew_proto::metastore::v1::{SlosRequest, StoredSlo};
 use clew_runtime::ServiceError;
 
 use crate::coordinator::QueryCoordinator;
@@ -42,20 +40,15 @@ impl QueryCoordinator {
     /// # Errors
     /// [`ServiceError`] if the metastore is unavailable.
     pub async fn stored_slos(&self) -> Result<Vec<StoredSlo>, ServiceError> {
-        Ok(self.fetch_slos(SlosRequest::default()).await?.slos)
+        Ok(self.compaction_client().slos(SlosRequest::default()).await?.into_inner().slos)
     }
 
     /// # Errors
     /// [`ServiceError`] if the metastore is unavailable.
     pub async fn stored_records(&self, tenant: &TenantId) -> Result<StoredRecords, ServiceError> {
-        let response = self.fetch_slos(SlosRequest { records_of: tenant.to_string() }).await?;
+        let request = SlosRequest { records_of: tenant.to_string() };
+        let response = self.compaction_client().slos(request).await?.into_inner();
         Ok(StoredRecords { by_key: response.records, revision: response.revision })
-    }
-
-    async fn fetch_slos(&self, request: SlosRequest) -> Result<SlosResponse, ServiceError> {
-        let mut client = CompactionServiceClient::new(self.metastore.clone())
-            .max_decoding_message_size(MESSAGE_BYTES_MAX);
-        Ok(client.slos(request).await?.into_inner())
     }
 
     /// # Errors

@@ -11,7 +11,6 @@ use futures::{StreamExt, TryStreamExt, stream};
 use super::REFUSED;
 use super::quotes::DeletedValues;
 use crate::coordinator::QueryCoordinator;
-use crate::error::to_service_error;
 use crate::request::SearchRequest;
 
 /// Maximum number of copies that are read at the same time, and their size.
@@ -83,7 +82,7 @@ impl QueryCoordinator {
             }
             Ok(None)
         };
-        self.compute(evaluate).await?.map_err(to_service_error)
+        self.compute(evaluate).await?
     }
 
     /// The texts of incidents that a deletion concerns, and the others.

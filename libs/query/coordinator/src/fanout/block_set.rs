@@ -9,7 +9,6 @@ use clew_proto::query::v1::BlockSet;
 use clew_proto::query::v1::block_set::{Block, NameHashes};
 use clew_runtime::ServiceError;
 
-use crate::error::to_service_error;
 use crate::snapshot::block_ref::BlockRef;
 
 pub(crate) fn encode(blocks: &[BlockRef]) -> BlockSet {
@@ -74,7 +73,7 @@ pub(crate) fn decode(
     let BlockSet { blocks, deleted, deleted_names } = set.ok_or_else(|| invalid("no blocks"))?;
     let mut lists: Vec<Arc<[TraceId]>> = vec![Arc::new([])];
     for list in deleted {
-        let mut ids = decode_ids(&list).map_err(to_service_error)?;
+        let mut ids = decode_ids(&list)?;
         // Sorted for binary search.
         ids.sort_unstable();
         lists.push(ids.into());
@@ -90,7 +89,7 @@ pub(crate) fn decode(
             && logs.is_none_or(|logs| logs.fits_into(block.length));
         let list = usize::try_from(block.deleted).ok().and_then(|list| lists.get(list));
         let names = usize::try_from(block.deleted_names).ok().and_then(|list| names.get(list));
-        let id_range = decode_ids(&block.id_range).map_err(to_service_error)?;
+        let id_range = decode_ids(&block.id_range)?;
         match list.zip(names) {
             Some((list, names)) if fits => Ok(BlockRef {
                 object,

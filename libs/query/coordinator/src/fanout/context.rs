@@ -14,7 +14,6 @@ use super::join_cache::JoinCache;
 use super::local_blocks::BlockExecutor;
 use crate::cache::CacheBudget;
 use crate::config::CoordinatorConfig;
-use crate::error::to_service_error;
 use crate::metrics::CoordinatorMetrics;
 use crate::partial::quarantine::{DamageReporter, DamageReports};
 use crate::routing::{ReadRouter, ShardClients};
@@ -99,7 +98,7 @@ impl QueryContext {
         &self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, ServiceError> {
-        self.tasks.compute(work).await.map_err(|error| to_service_error(QueryError::from(error)))
+        Ok(self.tasks.compute(work).await.map_err(QueryError::from)?)
     }
 
     /// Runs a step, and measures its duration in nanoseconds.
@@ -113,8 +112,7 @@ impl QueryContext {
     /// Checks the limits of the whole query, towards which fetched traces count as well.
     pub(crate) fn check_cost(&self, inspected: &Inspected) -> Result<(), ServiceError> {
         let limits = &self.config.query;
-        let limit_error =
-            |what, limit| Err(to_service_error(QueryError::LimitExceeded { what, limit }));
+        let limit_error = |what, limit| Err(QueryError::LimitExceeded { what, limit }.into());
         if inspected.bytes > limits.inspected_bytes_max.0 {
             return limit_error("bytes of spans", limits.inspected_bytes_max.0);
         }

@@ -9,7 +9,6 @@ use clew_runtime::ServiceError;
 use super::block_set::decode;
 use super::context::QueryContext;
 use super::local_blocks::block_failures;
-use crate::error::to_service_error;
 
 impl QueryContext {
     /// Runs a leaf query on the blocks in the request.
@@ -32,7 +31,7 @@ impl QueryContext {
         let blocks = decode(&tenant, Some(blocks))?;
         let candidates = match &leaf_operation {
             LeafOperation::Fetch(request) => {
-                let ids = decode_ids(&request.trace_ids).map_err(to_service_error)?;
+                let ids = decode_ids(&request.trace_ids)?;
                 Some(self.blocks.candidate_blocks(&blocks, &ids))
             }
             _ => None,
@@ -43,7 +42,7 @@ impl QueryContext {
         if let Some(candidates) = &candidates {
             self.blocks.cache_filters(candidates);
         }
-        let LeafOutcome { response, failed } = outcome.map_err(to_service_error)?;
+        let LeafOutcome { response, failed } = outcome?;
         let failed = block_failures(failed, &blocks);
         Ok(LeafResponse { leaf_result: Some(response), failed })
     }

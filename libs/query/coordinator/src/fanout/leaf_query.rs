@@ -17,8 +17,6 @@ use clew_proto::query::v1::leaf_response::LeafResult;
 use clew_rollup::RollupOptions;
 use clew_runtime::ServiceError;
 
-use crate::error::to_service_error;
-
 /// A leaf query in two forms: compiled for this process, and as a message for others.
 #[async_trait]
 pub(crate) trait LeafQuery: Sync {
@@ -321,7 +319,7 @@ pub(crate) fn decode_leaf_response<Q: LeafQuery>(
             answer.flatten().ok_or_else(|| unreadable("it does not match the request".to_owned()))
         }
         // The sum of all responses exceeds a limit.
-        Err(error) if error.fails_whole_query() => Err(to_service_error(error)),
+        Err(error) if error.fails_whole_query() => Err(error.into()),
         Err(error) => Err(unreadable(error.to_string())),
     }
 }

@@ -17,7 +17,6 @@ use clew_runtime::{Deps, ServiceError};
 use super::leaf_query::LeafQuery;
 use crate::cache::{CacheBudget, CacheKind, MemoryCache};
 use crate::config::CoordinatorConfig;
-use crate::error::to_service_error;
 use crate::snapshot::block_ref::BlockRef;
 
 /// By default, the cache gets the process's memory divided by this.
@@ -83,7 +82,7 @@ impl BlockExecutor {
         if let Some(candidates) = &candidates {
             self.cache_filters(candidates);
         }
-        let LeafOutcome { response, failed } = outcome.map_err(to_service_error)?;
+        let LeafOutcome { response, failed } = outcome?;
         Ok(BlockResults { value: response, failed: block_failures(failed, blocks) })
     }
 
@@ -98,7 +97,7 @@ impl BlockExecutor {
     }
 
     pub(crate) async fn footer(&self, block: &BlockRef) -> Result<BlockFooter, ServiceError> {
-        self.reader.source(block_location(block)).footer().await.map_err(to_service_error)
+        Ok(self.reader.source(block_location(block)).footer().await?)
     }
 
     /// The blocks that may contain one of the traces, as far as that is known without reading.

@@ -87,14 +87,21 @@ impl<'a> QueryScope<'a> {
         }
     }
 
-    pub(crate) fn marked_blocks(self) -> Vec<BlockRef> {
-        self.snapshot.marked_blocks(self.range, self.context.horizon())
+    pub(crate) fn range_with_horizon(self) -> TimeRange {
+        self.range.widened(self.context.horizon())
     }
 
-    /// The [remaining blocks](TenantSnapshot::remaining_blocks), except for the slow ones.
+    pub(crate) fn marked_blocks(self) -> Vec<BlockRef> {
+        self.snapshot.marked_blocks(self.range_with_horizon())
+    }
+
+    /// The blocks with spans in the range or, if `wide`, within the trace horizon of it. Slow blocks are left
+    /// out, and so are those that are reported as missing: if a block could not list its split traces but can
+    /// now be read, their spans would count twice.
     pub(crate) fn blocks(self, wide: bool, missing: &MissingSources) -> Vec<BlockRef> {
         let mut blocks =
-            self.snapshot.remaining_blocks(self.range, self.context.horizon(), wide, missing);
+            self.snapshot.blocks_in(if wide { self.range_with_horizon() } else { self.range });
+        blocks.retain(|block| missing.is_empty() || !missing.contains(&block.display_name()));
         self.slow.inspect(|slow| blocks.retain(|block| !slow.contains(block)));
         blocks
     }

@@ -2,8 +2,8 @@
 //! by the cap, or while it had no span.
 
 use async_trait::async_trait;
+use clew_model::TenantId;
 use clew_model::logs::DROPPED_MARK;
-use clew_model::{TenantId, TimeRange};
 use clew_traceql::ast::{Pipeline, PipelineStage, QueryBody, SpansetExpr, SpansetOp};
 use clew_traceql::{FieldExpr, FieldRef, Intrinsic, ParsedQuery, Query};
 use futures::future::BoxFuture;
@@ -17,7 +17,6 @@ use crate::progress::SearchProgress;
 use crate::request::SearchRequest;
 use crate::request::metrics::MetricsRequest;
 use crate::run::SnapshotRead;
-use crate::snapshot::tenant::TenantSnapshot;
 
 impl QueryCoordinator {
     /// Adds a mark to the result of `search` if it depends on log records, has room for more traces,
@@ -70,7 +69,7 @@ impl QueryCoordinator {
         time_limit: Option<&SearchTimeLimit>,
         missing: &mut MissingSources,
     ) {
-        let has_logs = self.run(tenants, &LogPresence(capped.remaining_range())).await;
+        let has_logs = self.run(tenants, capped.remaining_range(), &LogPresence).await;
         if has_logs.is_ok_and(|(of_tenants, _)| !of_tenants.contains(&true)) {
             return;
         }
@@ -113,20 +112,14 @@ fn query_for_capped(pipeline: &Pipeline) -> ParsedQuery {
 }
 
 /// Whether a trace in the range may have log records.
-struct LogPresence(TimeRange);
+struct LogPresence;
 
 #[async_trait]
 impl SnapshotRead for LogPresence {
     type Value = bool;
 
-    async fn read(
-        &self,
-        coordinator: &QueryCoordinator,
-        snapshot: &TenantSnapshot,
-        last: bool,
-        _: &mut MissingSources,
-    ) -> ReadResult<bool> {
-        Ok(QueryScope::new(&coordinator.context, snapshot, self.0, last).has_logs())
+    async fn read(&self, scope: QueryScope<'_>, _: &mut MissingSources) -> ReadResult<bool> {
+        Ok(scope.has_logs())
     }
 }
 

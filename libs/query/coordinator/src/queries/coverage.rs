@@ -67,7 +67,7 @@ impl QueryCoordinator {
         let mut coverage = SpanCoverage::default();
         for snapshot in self.catalog_snapshots(tenants, missing).await? {
             coverage.merge(snapshot.coverage(range));
-            let blocks = snapshot.blocks_in(range, 0, false);
+            let blocks = snapshot.blocks_in(range);
             let sources = self.context.blocks.sources(&blocks);
             let sources = Vec::from_iter(sources.iter().filter_map(|source| source.as_block()));
             let reads = Vec::from_iter(sources.iter().map(|it| it.thinned_period().boxed()));

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use clew_model::TenantId;
+pub use clew_promql::{CODES, KINDS};
 use clew_rollup::{MINUTE_NANOS, Minute};
 use clew_runtime::ServiceError;
 use clew_traceql::Static;
@@ -17,19 +18,6 @@ use crate::request::metrics::{MetricsParams, MetricsSampling};
 
 /// The fields that distinguish series of spans.
 pub const OPERATION: &str = "resource.service.name, resource.service.namespace, name, kind, status";
-
-/// Kinds and status codes, each as a label value and in TraceQL.
-pub const KINDS: [(&str, &str); 6] = [
-    ("SPAN_KIND_UNSPECIFIED", "unspecified"),
-    ("SPAN_KIND_INTERNAL", "internal"),
-    ("SPAN_KIND_SERVER", "server"),
-    ("SPAN_KIND_CLIENT", "client"),
-    ("SPAN_KIND_PRODUCER", "producer"),
-    ("SPAN_KIND_CONSUMER", "consumer"),
-];
-
-pub const CODES: [(&str, &str); 3] =
-    [("STATUS_CODE_UNSET", "unset"), ("STATUS_CODE_OK", "ok"), ("STATUS_CODE_ERROR", "error")];
 
 /// A span that serves as an exemplar of an operation.
 pub struct SpanExemplar {

@@ -24,7 +24,7 @@ use futures::future::BoxFuture;
 use self::listing::TraceListing;
 use self::policy::ExportPolicy;
 use crate::coordinator::QueryCoordinator;
-use crate::error::to_service_error;
+use crate::error::{ReadResult, unless_restarted};
 use crate::partial::missing::MissingSources;
 use crate::request::{SearchRequest, to_leaf_request};
 use crate::split::fetch::{FetchedFragments, exceeds_fetch_limit};
@@ -138,8 +138,7 @@ impl QueryCoordinator {
     ) -> Result<ExportCursor, ServiceError> {
         let request = to_leaf_request(search, &self.context.config.query);
         Ok(ExportCursor {
-            plan: ExportPlan::new(&search.query, &request, whole_traces)
-                .map_err(to_service_error)?,
+            plan: ExportPlan::new(&search.query, &request, whole_traces)?,
             request,
             range: search.range.unwrap_or(TimeRange::ALL),
             tenants: tenants.iter().cloned().collect(),
@@ -181,7 +180,8 @@ impl QueryCoordinator {
             let Some(listing) = cursor.listing.as_mut().filter(|listing| !listing.is_finished())
             else {
                 let Some(tenant) = cursor.tenants.front() else { return Ok(ExportStep::Finished) };
-                cursor.listing = Some(self.start_listing(tenant, cursor).await?);
+                let listing = self.retry_after_flushes(|| self.list_snapshot(tenant, cursor));
+                cursor.listing = Some(listing.await?);
                 cursor.tenants.pop_front();
                 return Ok(ExportStep::Listed);
             };
@@ -219,6 +219,21 @@ impl QueryCoordinator {
                 }
             }
         })
+    }
+
+    /// Repeats an attempt, which takes a new snapshot, while shards are flushed in the meantime.
+    async fn retry_after_flushes<T, F: Future<Output = ReadResult<T>>>(
+        &self,
+        attempt: impl Fn() -> F,
+    ) -> Result<T, ServiceError> {
+        for _ in 0..SNAPSHOTS_MAX {
+            if let Some(value) = unless_restarted(attempt().await)? {
+                return Ok(value);
+            }
+            self.context.metrics.restarts.inc();
+        }
+        let message = "a shard was flushed during every attempt to read it";
+        Err(ServiceError::new(ErrorKind::Unavailable, "not_all_readable", message))
     }
 
     /// The spans of the next `count` listed traces, and the size of these traces.
@@ -262,8 +277,7 @@ impl QueryCoordinator {
         // The size of the selected values only shows during the evaluation.
         loop {
             let evaluate = Arc::clone(&evaluate);
-            let evaluated = self.compute(move || evaluate(bytes)).await?;
-            if let Some(traces) = evaluated.map_err(to_service_error)? {
+            if let Some(traces) = self.compute(move || evaluate(bytes)).await?? {
                 let tenant = listing.snapshot.tenant.clone();
                 return Ok((ExportBatch { tenant, traces, reservation }, bytes));
             }
@@ -271,10 +285,4 @@ impl QueryCoordinator {
             reservation.set(bytes * ENCODING_GROWTH).await?;
         }
     }
-}
-
-/// The error if shards were flushed during every attempt to read them.
-fn flushed_too_often() -> ServiceError {
-    let message = "a shard was flushed during every attempt to read it";
-    ServiceError::new(ErrorKind::Unavailable, "not_all_readable", message)
 }

@@ -27,16 +27,15 @@ use self::scan::{MetricsScan, MetricsSum, with_grid};
 use super::search::{QueryExplanation, SearchExtent};
 use crate::coordinator::QueryCoordinator;
 use crate::cost::{StepCost, StepCosts};
-use crate::error::{ReadError, ReadResult, to_service_error};
+use crate::error::{ReadError, ReadResult};
 use crate::fanout::scope::QueryScope;
 use crate::narrowing::{MatchLocation, ThinnedBlocks};
 use crate::partial::missing::{MissingSources, PartialResult};
 use crate::request::grid_range;
-use crate::request::metrics::{MetricsRequest, MetricsSampling};
+use crate::request::metrics::MetricsSampling;
 use crate::rollup_cache::RollupStore;
 use crate::run::SnapshotRead;
 use crate::snapshot::coverage::SpanCoverage;
-use crate::snapshot::tenant::TenantSnapshot;
 use crate::split::paused::{PauseQuery, PausedTraces};
 
 /// The result of a metrics query.
@@ -64,8 +63,8 @@ pub struct SpanCountQuery {
 
 /// A compiled metrics query. All of its subqueries read the same snapshot.
 struct MetricsRead<'a> {
+    store: &'a RollupStore,
     parts: &'a [MetricsScan<'a>],
-    range: TimeRange,
     sampling: MetricsSampling,
     options: RollupOptions,
 }
@@ -99,39 +98,38 @@ impl SnapshotRead for MetricsRead<'_> {
 
     async fn read(
         &self,
-        coordinator: &QueryCoordinator,
-        snapshot: &TenantSnapshot,
-        last: bool,
+        scope: QueryScope<'_>,
         missing: &mut MissingSources,
     ) -> ReadResult<TenantPartials> {
-        let range = self.range;
+        let QueryScope { snapshot, range, .. } = scope;
         snapshot.report_known_missing(range, missing);
         let (costs, mut reservation) = (StepCosts::default(), memory_budget::new_reservation());
-        let scope = QueryScope::new(&coordinator.context, snapshot, range, last).with_costs(&costs);
+        let scope = scope.with_costs(&costs);
         let mut coverage =
             SpanCoverage { expired: snapshot.coverage(range).expired, ..SpanCoverage::default() };
         let mut partials = Vec::new();
         for scan in self.parts {
-            let partial = Box::pin(self.count(
-                &coordinator.rollup_store,
-                scope,
-                scan,
-                &mut coverage,
-                missing,
-            ))
-            .await?;
+            let partial = Box::pin(self.count(scope, scan, &mut coverage, missing)).await?;
             reservation.grow(partial.bytes()).await?;
             partials.push(partial);
         }
-        let extent = SearchExtent::from_blocks(&snapshot.blocks_in(range, 0, false));
+        let extent = SearchExtent::from_blocks(&snapshot.blocks_in(range));
         Ok(TenantPartials { partials, extent, coverage, costs: costs.into_steps(), reservation })
     }
 }
 
-impl MetricsRead<'_> {
+impl<'a> MetricsRead<'a> {
+    fn new(
+        coordinator: &'a QueryCoordinator,
+        parts: &'a [MetricsScan<'a>],
+        sampling: MetricsSampling,
+    ) -> Self {
+        let options = coordinator.rollup_options();
+        MetricsRead { store: &coordinator.rollup_store, parts, sampling, options }
+    }
+
     async fn count(
         &self,
-        store: &RollupStore,
         scope: QueryScope<'_>,
         scan: &MetricsScan<'_>,
         coverage: &mut SpanCoverage,
@@ -140,15 +138,16 @@ impl MetricsRead<'_> {
         match self.sampling {
             MetricsSampling::Never | MetricsSampling::IfNeeded(_) => {}
             MetricsSampling::Estimate => {
-                return match Box::pin(scan.estimate_from_rollups(store, scope, missing)).await? {
+                let estimate = Box::pin(scan.estimate_from_rollups(self.store, scope, missing));
+                return match estimate.await? {
                     Some(partial) => Ok(partial),
                     None => count_stored(scope, scan, self.sampling, coverage, missing).await,
                 };
             }
             MetricsSampling::Exemplars => return scan.count_exemplars(scope).await,
         }
-        let Some((counted, partial)) = Box::pin(scan.count_rollups(store, scope, missing)).await?
-        else {
+        let of_rollups = Box::pin(scan.count_rollups(self.store, scope, missing)).await?;
+        let Some((counted, partial)) = of_rollups else {
             return count_stored(scope, scan, self.sampling, coverage, missing).await;
         };
         let mut sum = MetricsSum::new(&scan.plan);
@@ -245,18 +244,13 @@ impl QueryCoordinator {
                     parts.push(self.compile_subquery(count, request, grid)?);
                 }
             }
-            let read = MetricsRead {
-                parts: &parts,
-                range: grid_range(grid),
-                sampling: MetricsSampling::Never,
-                options: self.rollup_options(),
-            };
-            let (all_partials, missing) = self.run(std::slice::from_ref(tenant), &read).await?;
-            let partials =
-                all_partials.into_iter().flat_map(|tenant_partials| tenant_partials.partials);
+            let read = MetricsRead::new(self, &parts, MetricsSampling::Never);
+            let (of_tenants, missing) =
+                self.run(std::slice::from_ref(tenant), grid_range(grid), &read).await?;
+            let partials = of_tenants.into_iter().flat_map(|of| of.partials);
             let mut sums = vec![vec![0.0; grid.count() as usize]; queries.len()];
             for (at, partial) in partials.enumerate() {
-                for series in partial.finish(grid.step()).map_err(to_service_error)? {
+                for series in partial.finish(grid.step())? {
                     let steps = sums[at / classes.len()].iter_mut().zip(series.values);
                     steps
                         .filter(|(_, count)| !count.is_nan())
@@ -265,21 +259,6 @@ impl QueryCoordinator {
             }
             Ok(PartialResult { value: sums, missing })
         })
-    }
-
-    fn subquery_for(
-        &self,
-        query: &MetricsQuery,
-        metrics: &MetricsRequest,
-    ) -> Result<MetricsScan<'static>, ServiceError> {
-        let request = query::MetricsRequest {
-            exemplars: metrics.exemplars,
-            series_max: metrics.series_max,
-            as_stored: metrics.as_stored,
-            without_rollups: metrics.without_rollups,
-            ..query::MetricsRequest::default()
-        };
-        self.compile_subquery(query.clone(), request, metrics.grid)
     }
 
     fn compile_subquery(

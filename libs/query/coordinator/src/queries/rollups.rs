@@ -16,9 +16,8 @@ use crate::coordinator::QueryCoordinator;
 use crate::error::ReadResult;
 use crate::fanout::scope::QueryScope;
 use crate::partial::missing::{MissingSources, PartialResult};
-use crate::rollup_cache::RollupReader;
+use crate::rollup_cache::{RollupReader, RollupStore};
 use crate::run::SnapshotRead;
-use crate::snapshot::tenant::TenantSnapshot;
 use crate::split::batches::count_skipping_damaged;
 
 /// The sum of the rollups of some tenants.
@@ -30,24 +29,26 @@ pub struct TenantRollups {
     pub reservation: MemoryReservation,
 }
 
+struct RollupRead<'a> {
+    store: &'a RollupStore,
+    plan: &'a RollupPlan,
+}
+
 #[async_trait]
-impl SnapshotRead for RollupPlan {
+impl SnapshotRead for RollupRead<'_> {
     type Value = TenantRollups;
 
     fn families(&self) -> Option<FamilySet> {
-        Some(self.selection().families)
+        Some(self.plan.selection().families)
     }
 
     async fn read(
         &self,
-        coordinator: &QueryCoordinator,
-        snapshot: &TenantSnapshot,
-        last: bool,
+        scope: QueryScope<'_>,
         missing: &mut MissingSources,
     ) -> ReadResult<TenantRollups> {
-        let scope = QueryScope::new(&coordinator.context, snapshot, self.range(), last);
-        let reader = RollupReader { store: &coordinator.rollup_store, scope };
-        let (PartialRollup { rollup, .. }, reservation) = reader.read(self, missing).await?;
+        let reader = RollupReader { store: self.store, scope };
+        let (PartialRollup { rollup, .. }, reservation) = reader.read(self.plan, missing).await?;
         Ok(TenantRollups { rollup, peers: PeerDirectory::default(), reservation })
     }
 }
@@ -79,7 +80,8 @@ impl QueryCoordinator {
         selection: &RollupSelection,
     ) -> Result<PartialResult<TenantRollups>, ServiceError> {
         let plan = RollupPlan::new(selection.clone()).with_options(self.rollup_options());
-        let (mut of_tenants, missing) = self.run(tenants, &plan).await?;
+        let read = RollupRead { store: &self.rollup_store, plan: &plan };
+        let (mut of_tenants, missing) = self.run(tenants, plan.range(), &read).await?;
         let mut value = of_tenants.pop().unwrap_or_else(|| TenantRollups {
             rollup: Rollup::default(),
             peers: PeerDirectory::default(),

@@ -33,7 +33,6 @@ use crate::request::{SearchRequest, to_leaf_request};
 use crate::run::SnapshotRead;
 use crate::snapshot::block_ref::BlockRef;
 use crate::snapshot::selection::ShardSelection;
-use crate::snapshot::tenant::TenantSnapshot;
 
 /// The result of a search for one tenant.
 pub(crate) struct TenantSearchResult {
@@ -66,20 +65,17 @@ impl SnapshotRead for SearchRead<'_> {
 
     async fn read(
         &self,
-        coordinator: &QueryCoordinator,
-        snapshot: &TenantSnapshot,
-        last: bool,
+        scope: QueryScope<'_>,
         missing: &mut MissingSources,
     ) -> ReadResult<Self::Value> {
         let SearchRead { plan, search, progress, shards, selectors, time_limit } = *self;
-        let range = search.remaining_range();
+        let QueryScope { context, snapshot, range, .. } = scope;
         snapshot.report_known_missing(range, missing);
         let costs = StepCosts::default();
-        let scope = QueryScope::new(&coordinator.context, snapshot, range, last).with_costs(&costs);
         let scan = SearchScan {
             request: query::SearchRequest {
                 tenant: snapshot.tenant.to_string(),
-                ..to_leaf_request(search, &coordinator.context.config.query)
+                ..to_leaf_request(search, &context.config.query)
             },
             plan: plan.clone(),
             progress: progress.clone(),
@@ -87,7 +83,7 @@ impl SnapshotRead for SearchRead<'_> {
             skipped: search.skipped_split_traces.iter().copied().collect(),
             slow: time_limit.map(|limit| SlowBlocks::new(limit.0.clone())),
         };
-        let sources = ResumableScope::new(scope, shards);
+        let sources = ResumableScope::new(scope.with_costs(&costs), shards);
         let (deadline, is_resumed) = (time_limit.map(|it| &it.0), search.searched_after.is_some());
         let (PartialSearch { response, large }, extent, reservation) =
             SlicedSearch { scan, sources, selectors, deadline }
@@ -95,14 +91,8 @@ impl SnapshotRead for SearchRead<'_> {
                 .await?;
         let all = snapshot.view.shards.len() as f64;
         let share = snapshot.shards.as_ref().map(|shards| shards.len() as f64 / all);
-        Ok(TenantSearchResult {
-            response,
-            reservation,
-            extent,
-            costs: costs.into_steps(),
-            large,
-            share,
-        })
+        let costs = costs.into_steps();
+        Ok(TenantSearchResult { response, reservation, extent, costs, large, share })
     }
 }
 
@@ -160,7 +150,7 @@ impl QueryCoordinator {
             let read = SearchRead { plan, search, progress, shards, selectors, time_limit };
             let (found, mut missing) = match search.range.filter(|_| search.exemplars_only) {
                 Some(range) => self.search_sample(tenants, read, range).await?,
-                None => self.run(tenants, &read).await?,
+                None => self.run(tenants, search.remaining_range(), &read).await?,
             };
             let mut blocks = SearchExtent::default();
             let mut explanation = QueryExplanation { plan: plan.explain(), steps: Vec::new() };
@@ -182,7 +172,10 @@ impl QueryCoordinator {
             merged.traces.truncate(search.limit as usize);
             let last = merged.traces.last().filter(|_| has_next_page);
             let next_page = last.and_then(|last| plan.page().order.position(last));
-            let response = to_tempo_response(merged, blocks);
+            let metrics = Some(search_metrics(merged.inspected.unwrap_or_default(), blocks));
+            let mut traces = Vec::with_capacity(merged.traces.len());
+            traces.extend(merged.traces.into_iter().filter_map(|found| Some(*found.metadata?)));
+            let response = tempopb::SearchResponse { traces, metrics, ..Default::default() };
             Ok(PartialResult {
                 value: SearchResult {
                     response,
@@ -207,7 +200,7 @@ impl QueryCoordinator {
         let mut share = 0.0;
         loop {
             let read = SearchRead { shards: ShardSelection::Sample(share, range), ..read };
-            let (found, missing) = self.run(tenants, &read).await?;
+            let (found, missing) = self.run(tenants, read.search.remaining_range(), &read).await?;
             let traces: usize = found.iter().map(|of| of.response.traces.len()).sum();
             match found.iter().filter_map(|of| of.share).reduce(f64::max) {
                 // Twice as many as should do, so that a third attempt is rare.
@@ -280,14 +273,4 @@ pub fn search_metrics(inspected: Inspected, extent: SearchExtent) -> tempopb::Se
         total_jobs: 1,
         ..tempopb::SearchMetrics::default()
     }
-}
-
-fn to_tempo_response(
-    response: query::SearchResponse,
-    extent: SearchExtent,
-) -> tempopb::SearchResponse {
-    let metrics = search_metrics(response.inspected.unwrap_or_default(), extent);
-    let mut traces = Vec::with_capacity(response.traces.len());
-    traces.extend(response.traces.into_iter().filter_map(|found| Some(*found.metadata?)));
-    tempopb::SearchResponse { traces, metrics: Some(metrics), ..Default::default() }
 }

@@ -5,7 +5,6 @@ use std::ops::Range;
 
 use clew_block::Block;
 use clew_model::{TenantBlock, TenantId, TimeRange, UnixNanos};
-use clew_proto::metastore::v1::compaction_service_client::CompactionServiceClient;
 use clew_proto::metastore::v1::{TenantSettings, TenantsRequest};
 use clew_runtime::{ServiceError, memory_budget};
 
@@ -123,8 +122,7 @@ impl QueryCoordinator {
         &self,
         tenant: &TenantId,
     ) -> Result<TenantSettings, ServiceError> {
-        let mut client = CompactionServiceClient::new(self.metastore.clone());
-        let all = client.tenants(TenantsRequest {}).await?.into_inner().tenants;
+        let all = self.compaction_client().tenants(TenantsRequest {}).await?.into_inner().tenants;
         Ok(all.into_iter().find(|own| own.tenant == tenant.as_str()).unwrap_or_default())
     }
 }

@@ -16,12 +16,11 @@ use futures::future::BoxFuture;
 
 use self::scan::TagScan;
 use crate::coordinator::QueryCoordinator;
-use crate::error::{ReadResult, to_service_error};
+use crate::error::ReadResult;
 use crate::fanout::scope::QueryScope;
 use crate::partial::missing::{MissingSources, PartialResult};
 use crate::request::{TagNamesQuery, TagValuesQuery};
 use crate::run::SnapshotRead;
-use crate::snapshot::tenant::TenantSnapshot;
 
 /// The key in `additional_metrics` that marks a list as truncated.
 const TRUNCATED_METRIC: &str = "truncated";
@@ -54,13 +53,10 @@ impl SnapshotRead for TagNamesRead<'_> {
 
     async fn read(
         &self,
-        coordinator: &QueryCoordinator,
-        snapshot: &TenantSnapshot,
-        last: bool,
+        scope: QueryScope<'_>,
         missing: &mut MissingSources,
     ) -> ReadResult<TagNamesResponse> {
-        let tags_query = self.query;
-        let range = tags_query.range.unwrap_or(TimeRange::ALL);
+        let (tags_query, QueryScope { snapshot, range, .. }) = (self.query, scope);
         snapshot.report_known_missing(range, missing);
         let request = TagNamesRequest {
             tenant: snapshot.tenant.to_string(),
@@ -72,48 +68,37 @@ impl SnapshotRead for TagNamesRead<'_> {
         // The few spans that pass a filter may all be in the other blocks.
         let is_sample = self.is_sample && !tag_query_has_filter(&tags_query.query);
         let sample = is_sample.then(|| {
-            let blocks = snapshot.blocks_in(range, 0, false);
+            let blocks = snapshot.blocks_in(range);
             let one_in = blocks.len().div_ceil(SAMPLED_BLOCKS).max(1);
             snapshot.with_sources(blocks.into_iter().step_by(one_in).collect(), |_| true)
         });
-        let scope =
-            QueryScope::new(&coordinator.context, sample.as_ref().unwrap_or(snapshot), range, last);
-        TagScan::new(request)
-            .run(scope, tag_query_needs_traces(&tags_query.query, None), missing)
-            .await
+        let scope = scope.narrowed_to(sample.as_ref().unwrap_or(snapshot));
+        let needs_traces = tag_query_needs_traces(&tags_query.query, None);
+        TagScan::new(request).run(scope, needs_traces, missing).await
     }
 }
 
-struct TagValuesRead<'a>(&'a TagValuesQuery);
-
 #[async_trait]
-impl SnapshotRead for TagValuesRead<'_> {
+impl SnapshotRead for TagValuesQuery {
     type Value = TagValuesResponse;
 
     async fn read(
         &self,
-        coordinator: &QueryCoordinator,
-        snapshot: &TenantSnapshot,
-        last: bool,
+        scope: QueryScope<'_>,
         missing: &mut MissingSources,
     ) -> ReadResult<TagValuesResponse> {
-        let tags_query = self.0;
-        let field = TagField::parse(&tags_query.tag).map_err(to_service_error)?;
-        let range = tags_query.range.unwrap_or(TimeRange::ALL);
-        snapshot.report_known_missing(range, missing);
-        let bytes_max = coordinator.context.config.query.tag_values_bytes_max.0;
+        let field = TagField::parse(&self.tag)?;
+        scope.snapshot.report_known_missing(scope.range, missing);
         let request = TagValuesRequest {
-            tenant: snapshot.tenant.to_string(),
-            tag: tags_query.tag.clone(),
-            query: tags_query.query.clone(),
-            limit: tags_query.limit,
-            bytes_max,
+            tenant: scope.snapshot.tenant.to_string(),
+            tag: self.tag.clone(),
+            query: self.query.clone(),
+            limit: self.limit,
+            bytes_max: scope.context.config.query.tag_values_bytes_max.0,
             ..Default::default()
         };
-        let scope = QueryScope::new(&coordinator.context, snapshot, range, last);
-        TagScan::new(request)
-            .run(scope, tag_query_needs_traces(&tags_query.query, Some(&field)), missing)
-            .await
+        let needs_traces = tag_query_needs_traces(&self.query, Some(&field));
+        TagScan::new(request).run(scope, needs_traces, missing).await
     }
 }
 
@@ -131,7 +116,7 @@ impl QueryCoordinator {
             let range = tags_query.range.unwrap_or(TimeRange::ALL);
             let is_sample = tags_query.may_sample && self.has_many_spans(tenants, range).await?;
             let read = TagNamesRead { query: tags_query, is_sample };
-            let (found, mut missing) = self.run(tenants, &read).await?;
+            let (found, mut missing) = self.run(tenants, range, &read).await?;
             let merged = merge_tag_names(found, tags_query.limit);
             let metrics = self.tag_metrics(merged.inspected, merged.cut, &mut missing);
             let scope = |scope: clew_proto::query::v1::tag_names_response::Scope| {
@@ -153,12 +138,10 @@ impl QueryCoordinator {
         tags_query: &'a TagValuesQuery,
     ) -> BoxFuture<'a, Result<PartialResult<TagValuesResult>, ServiceError>> {
         Box::pin(async move {
-            let (found, mut missing) = self.run(tenants, &TagValuesRead(tags_query)).await?;
-            let merged = merge_tag_values(
-                found,
-                tags_query.limit,
-                self.context.config.query.tag_values_bytes_max.0,
-            );
+            let range = tags_query.range.unwrap_or(TimeRange::ALL);
+            let (found, mut missing) = self.run(tenants, range, tags_query).await?;
+            let bytes_max = self.context.config.query.tag_values_bytes_max.0;
+            let merged = merge_tag_values(found, tags_query.limit, bytes_max);
             let metrics = self.tag_metrics(merged.inspected, merged.cut, &mut missing);
             let value = |value: clew_proto::query::v1::tag_values_response::Value| {
                 tempopb::TagValue { r#type: value.r#type, value: value.value }

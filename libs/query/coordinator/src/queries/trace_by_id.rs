@@ -2,7 +2,7 @@
 //! time.
 
 use async_trait::async_trait;
-use clew_engine::{SampleWeightSource, SpanPruner};
+use clew_engine::{QueryError, SampleWeightSource, SpanPruner};
 use clew_model::logs::{
     DROPPED_COUNT_MAX, TraceLogCap, cap_records, may_have_lost_records, placeholder_trace,
 };
@@ -12,13 +12,12 @@ use clew_runtime::memory_budget::MemoryReservation;
 use futures::future::BoxFuture;
 
 use crate::coordinator::QueryCoordinator;
-use crate::error::{ReadError, ReadResult, to_service_error, unless_restarted};
+use crate::error::{ReadError, ReadResult, unless_restarted};
 use crate::fanout::leaf_query::{FetchDetail, FetchLeafQuery};
 use crate::fanout::scope::QueryScope;
 use crate::partial::missing::{MissingSources, PartialResult};
 use crate::run::SnapshotRead;
 use crate::snapshot::selection::ShardSelection;
-use crate::snapshot::tenant::TenantSnapshot;
 use crate::split::fetch::{FetchedFragments, exceeds_fetch_limit};
 
 const GAP_NOTICE: &str = "early log records may have been dropped: before its first span ended, the \
@@ -46,13 +45,13 @@ pub struct TraceLookupResult {
 }
 
 /// A look-up by ID.
-struct TraceLookup {
+struct TraceLookup<'a> {
+    coordinator: &'a QueryCoordinator,
     id: TraceId,
-    range: TimeRange,
 }
 
 #[async_trait]
-impl SnapshotRead for TraceLookup {
+impl SnapshotRead for TraceLookup<'_> {
     /// The spans and the log records.
     type Value = (FetchedFragments, FetchedFragments);
 
@@ -62,28 +61,22 @@ impl SnapshotRead for TraceLookup {
 
     async fn read(
         &self,
-        coordinator: &QueryCoordinator,
-        snapshot: &TenantSnapshot,
-        last: bool,
+        scope: QueryScope<'_>,
         missing: &mut MissingSources,
     ) -> ReadResult<Self::Value> {
-        snapshot.report_known_missing(self.range, missing);
+        let snapshot = scope.snapshot;
+        snapshot.report_known_missing(scope.range, missing);
         let (logs, mut logs_missing) = (snapshot.logs(), MissingSources::default());
         // The range may only touch a span, whose records are earlier or later.
-        let of_logs =
-            TraceLookup { id: self.id, range: self.range.widened(coordinator.context.horizon()) };
-        let (spans, records) = futures::join!(
-            self.fetch(coordinator, snapshot, last, missing),
-            of_logs.fetch(coordinator, &logs, last, &mut logs_missing),
-        );
+        let of_logs = scope.with_snapshot(&logs).with_range(scope.range_with_horizon());
+        let (spans, records) =
+            futures::join!(self.fetch(scope, missing), self.fetch(of_logs, &mut logs_missing));
         let mut found = (spans?, records?);
         if let Some(range) = extend_to_spans(of_logs.range, &found.0.traces) {
-            let of_logs = TraceLookup { id: self.id, range };
-            let records = Box::pin(of_logs.fetch(coordinator, &logs, last, &mut logs_missing));
-            found.1 = records.await?;
+            found.1 = Box::pin(self.fetch(of_logs.with_range(range), &mut logs_missing)).await?;
         }
         missing.merge(logs_missing);
-        Box::pin(coordinator.add_trace_copies(snapshot, self.id, &mut found, missing)).await?;
+        Box::pin(self.coordinator.add_trace_copies(snapshot, self.id, &mut found, missing)).await?;
         Ok(found)
     }
 }
@@ -94,9 +87,8 @@ fn extend_to_spans(range: TimeRange, fragments: &[Trace]) -> Option<TimeRange> {
         return None;
     }
     let summaries = fragments.iter().map(Trace::summary);
-    let extended = summaries.fold(range, |range, summary| TimeRange {
-        start: range.start.min(summary.start),
-        end: range.end.max(summary.end),
+    let extended = summaries.fold(range, |range, summary| {
+        range.covering(TimeRange { start: summary.start, end: summary.end })
     });
     (extended != range).then_some(extended)
 }
@@ -110,20 +102,17 @@ fn is_elsewhere(fragments: &FetchedFragments, range: TimeRange) -> bool {
         && !summaries.any(|summary| range.overlaps(summary.start, summary.end))
 }
 
-impl TraceLookup {
+impl TraceLookup<'_> {
     async fn fetch(
         &self,
-        coordinator: &QueryCoordinator,
-        snapshot: &TenantSnapshot,
-        last: bool,
+        scope: QueryScope<'_>,
         missing: &mut MissingSources,
     ) -> ReadResult<FetchedFragments> {
-        let blocks = snapshot.blocks_for_trace(self.range, self.id);
-        if blocks.is_empty() && snapshot.cuts.is_empty() {
+        let blocks = scope.snapshot.blocks_for_trace(scope.range, self.id);
+        if blocks.is_empty() && scope.snapshot.cuts.is_empty() {
             return Ok(FetchedFragments::default());
         }
         let fetch = FetchLeafQuery { ids: &[self.id], detail: FetchDetail::Spans };
-        let scope = QueryScope::new(&coordinator.context, snapshot, self.range, last);
         let blocks = Box::pin(scope.blocks_with_traces(&blocks, fetch.ids)).await;
         let mut heads_missing = MissingSources::default();
         let (heads, block_fragments) = futures::join!(
@@ -146,7 +135,8 @@ impl QueryCoordinator {
         id: TraceId,
         range: TimeRange,
     ) -> Result<PartialResult<(FetchedFragments, FetchedFragments)>, ServiceError> {
-        let (found, missing) = self.run(tenants, &TraceLookup { id, range }).await?;
+        let (found, missing) =
+            self.run(tenants, range, &TraceLookup { coordinator: self, id }).await?;
         let mut fragments = FetchedFragments::default();
         let mut logs = FetchedFragments::default();
         for (spans, records) in found {
@@ -211,7 +201,7 @@ impl QueryCoordinator {
                 }
                 let mut reservations = fragments.reservations;
                 reservations.extend(logs.reservations);
-                Ok(TraceLookupResult {
+                Ok::<_, QueryError>(TraceLookupResult {
                     trace,
                     weight,
                     too_large,
@@ -223,7 +213,7 @@ impl QueryCoordinator {
                     reservations,
                 })
             };
-            let value = self.context.compute(finish).await?.map_err(to_service_error)?;
+            let value = self.context.compute(finish).await??;
             Ok(PartialResult { value, missing })
         })
     }

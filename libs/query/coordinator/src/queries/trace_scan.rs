@@ -14,7 +14,6 @@ use crate::fanout::scope::QueryScope;
 use crate::partial::missing::MissingSources;
 use crate::run::SnapshotRead;
 use crate::snapshot::selection::ShardSelection;
-use crate::snapshot::tenant::TenantSnapshot;
 use crate::split::batches::PendingSplitTraces;
 use crate::split::logs::LogAttachment;
 
@@ -47,16 +46,13 @@ where
 
     async fn read(
         &self,
-        coordinator: &QueryCoordinator,
-        snapshot: &TenantSnapshot,
-        last: bool,
+        scope: QueryScope<'_>,
         missing: &mut MissingSources,
     ) -> ReadResult<ScannedTraces<T>> {
         let mut elsewhere =
-            BTreeSet::from_iter(snapshot.shards.iter().flat_map(|_| &self.ids).copied());
+            BTreeSet::from_iter(scope.snapshot.shards.iter().flat_map(|_| &self.ids).copied());
         let (mut pending, mut found) =
             (PendingSplitTraces::new(&self.ids).with_logs(self.logs), Vec::new());
-        let scope = QueryScope::new(&coordinator.context, snapshot, self.range, last);
         while let Some(batch) = scope.next_whole_traces(&mut pending, missing).await? {
             batch.traces.iter().for_each(|trace| _ = elsewhere.remove(&trace.id));
             let extract = Arc::clone(&self.extract);
@@ -65,7 +61,7 @@ where
                 let batch = &batch;
                 batch.traces.iter().flat_map(|trace| extract(trace)).collect::<Vec<T>>()
             };
-            found.extend(coordinator.compute(scan).await?);
+            found.extend(scope.context.compute(scan).await?);
         }
         Ok((found, elsewhere))
     }
@@ -107,7 +103,7 @@ impl QueryCoordinator {
         let (extract, mut found) = (Arc::new(extract), Vec::new());
         let mut scan = TraceScan { ids, range, logs, extract, is_homes_only: tenants.len() == 1 };
         while !scan.ids.is_empty() {
-            let (of_tenants, _missing) = self.run(tenants, &scan).await?;
+            let (of_tenants, _missing) = self.run(tenants, range, &scan).await?;
             (scan.ids, scan.is_homes_only) = (Vec::new(), false);
             for (extracted, elsewhere) in of_tenants {
                 found.extend(extracted);

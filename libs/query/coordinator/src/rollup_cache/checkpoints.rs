@@ -15,6 +15,5 @@ mod manifest;
 mod reader;
 mod run_reader;
 pub(super) mod runs;
-mod subtotals;
 mod tenant;
 mod update;

@@ -13,4 +13,3 @@ mod key;
 pub(super) mod merger;
 pub(super) mod period;
 mod reader;
-mod subtotals;

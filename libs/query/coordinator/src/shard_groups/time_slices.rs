@@ -17,7 +17,7 @@ type BlockMarks = (UnixNanos, u32, u64);
 impl QueryScope<'_> {
     /// Adjacent ranges that are divided at whole hours, the newest first. Usually there is one.
     pub(crate) fn time_slices(self) -> Vec<TimeRange> {
-        let blocks = self.snapshot.marked_blocks(self.range, 0).into_iter();
+        let blocks = self.snapshot.marked_blocks(self.range).into_iter();
         let marks = blocks.map(|of| (of.block.max_time, of.object.shard().0, of.block.splits));
         slice(self.range, &Vec::from_iter(marks), self.context.config.split_set_max)
     }

@@ -51,14 +51,13 @@ struct CachedView {
     /// The metastore's revision for this state. It may be later than the view's own.
     revision: u64,
     confirmed_at: Duration,
-    used_at: Duration,
     objects: usize,
 }
 
 impl CachedView {
     fn new(view: Arc<CatalogView>, revision: u64, confirmed_at: Duration) -> CachedView {
         let objects = view.block_count() + 1;
-        CachedView { view, revision, confirmed_at, used_at: confirmed_at, objects }
+        CachedView { view, revision, confirmed_at, objects }
     }
 }
 
@@ -102,9 +101,8 @@ impl CatalogViewCache {
             Ok(view) => return Ok(view),
             Err(error) => error,
         };
-        let last = self.known_view(tenant).map(|cached| (cached.view, cached.confirmed_at));
-        let usable = last.filter(|(_, confirmed_at)| self.is_recent(*confirmed_at));
-        let Some((view, _)) = usable else { return Err(failure) };
+        let usable = self.known_view(tenant).filter(|cached| self.is_recent(cached.confirmed_at));
+        let Some(CachedView { view, .. }) = usable else { return Err(failure) };
         missing.add("metastore", "metastore".to_owned(), failure.message);
         Ok(view)
     }
@@ -154,7 +152,8 @@ impl CatalogViewCache {
         let view = self.client.complete_view(scope(tenant), known, response).await;
         let view = view.map_err(|error| ServiceError { kind: ErrorKind::Unavailable, ..error })?;
         if !view.covers(tenant) {
-            return Err(decode_error("the view does not cover the tenant"));
+            let message = "invalid response from the metastore: the view does not cover the tenant";
+            return Err(ServiceError::new(ErrorKind::Unavailable, "metastore_answer", message));
         }
         self.insert(tenant, CachedView::new(Arc::clone(&view), revision.max(view.revision), now));
         Ok(view)
@@ -174,7 +173,7 @@ impl CatalogViewCache {
         }
         while cached.objects > self.objects_max && cached.views.len() > 1 {
             let oldest = cached.views.iter().filter(|(other, _)| *other != tenant);
-            let oldest = oldest.min_by_key(|(_, view)| view.used_at).map(|(t, _)| t.clone());
+            let oldest = oldest.min_by_key(|(_, view)| view.confirmed_at).map(|(t, _)| t.clone());
             let Some(gone) = oldest.and_then(|oldest| cached.views.remove(&oldest)) else { break };
             cached.objects -= gone.objects;
             // That tenant must not go back to an older view.
@@ -199,7 +198,10 @@ impl CatalogViewCache {
             {
                 Some(Ok(response)) => return Ok(response),
                 Some(Err(error)) => error,
-                None => metastore_unavailable("the metastore does not respond"),
+                None => {
+                    let message = "the metastore does not respond";
+                    ServiceError::new(ErrorKind::Unavailable, "metastore_away", message)
+                }
             };
             let over = self.clock.monotonic().saturating_add(RETRY_DELAY) >= deadline;
             if !is_transient(&error) || over {
@@ -209,18 +211,6 @@ impl CatalogViewCache {
             self.clock.sleep(RETRY_DELAY).await;
         }
     }
-}
-
-fn metastore_unavailable(message: &str) -> ServiceError {
-    ServiceError::new(ErrorKind::Unavailable, "metastore_away", message)
-}
-
-fn decode_error(error: impl std::fmt::Display) -> ServiceError {
-    ServiceError::new(
-        ErrorKind::Unavailable,
-        "metastore_answer",
-        format!("invalid response from the metastore: {error}"),
-    )
 }
 
 #[cfg(test)]

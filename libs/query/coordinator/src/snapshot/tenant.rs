@@ -5,8 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use clew_catalog::{
-    CatalogView, ClusterId, DataGap, DeletionId, ObjectKey, ObjectMeta, QuarantinedBlock, ShardId,
-    TenantBlock,
+    CatalogView, DataGap, DeletionId, ObjectKey, ObjectMeta, QuarantinedBlock, ShardId, TenantBlock,
 };
 use clew_engine::{DeletedNames, SplitSet};
 use clew_model::{TenantId, TimeRange, TraceId};
@@ -181,11 +180,6 @@ impl TenantSnapshot {
         }
     }
 
-    /// A snapshot of the same tenant with one head, and nothing else.
-    pub(crate) fn with_only_head(&self, cut: Cut) -> TenantSnapshot {
-        self.with_sources(Vec::new(), |shard| shard == cut.shard)
-    }
-
     /// A snapshot with these blocks, and the heads of some shards. It must not outlive this one, which
     /// keeps the cuts open.
     pub(crate) fn with_sources(
@@ -218,10 +212,9 @@ impl TenantSnapshot {
         self.listed.iter().flatten().any(|block| block.is_summed)
     }
 
-    /// The blocks with marks that a query of `range` has to consider, the latest end first.
-    pub(crate) fn marked_blocks(&self, range: TimeRange, horizon: u64) -> Vec<BlockRef> {
-        let mut blocks =
-            self.select_blocks(range.widened(horizon), |block| block.spans > 0 && block.splits > 0);
+    /// The blocks with marks in `range` that are not summed, the latest end first.
+    pub(crate) fn marked_blocks(&self, range: TimeRange) -> Vec<BlockRef> {
+        let mut blocks = self.select_blocks(range, |block| block.spans > 0 && block.splits > 0);
         blocks.retain(|block| !block.is_summed);
         blocks.sort_by_key(|block| std::cmp::Reverse(block.block.max_time));
         blocks
@@ -243,10 +236,6 @@ impl TenantSnapshot {
         let mut logs =
             listed.map(|(_, block)| block).chain(newer).filter_map(|it| it.logs.as_ref());
         logs.any(|logs| !range.overlaps(logs.min_time, logs.max_time))
-    }
-
-    pub(crate) fn cluster(&self) -> Option<ClusterId> {
-        self.view.cluster
     }
 
     fn mark_shard_missing(&mut self, shard: u32, error: ShardSnapshotError) {
@@ -387,14 +376,11 @@ impl TenantSnapshot {
         heads == 0
             && self.head_sums.is_none()
             && !missing.is_empty()
-            && self.blocks_in(TimeRange::ALL, 0, false).iter().all(is_missing)
+            && self.blocks_in(TimeRange::ALL).iter().all(is_missing)
     }
 
     /// The blocks with spans that overlap `range`, the latest end first.
-    /// With `wide`, this includes blocks within `horizon`
-    /// nanoseconds of it, which may have fragments of traces in the range.
-    pub(crate) fn blocks_in(&self, range: TimeRange, horizon: u64, wide: bool) -> Vec<BlockRef> {
-        let range = if wide { range.widened(horizon) } else { range };
+    pub(crate) fn blocks_in(&self, range: TimeRange) -> Vec<BlockRef> {
         let mut blocks = self.select_blocks(range, |block| block.spans > 0);
         blocks.sort_by_key(|block| std::cmp::Reverse(block.block.max_time));
         blocks
@@ -410,21 +396,6 @@ impl TenantSnapshot {
     pub(crate) fn sampled_out_in(&self, range: TimeRange) -> Vec<BlockRef> {
         let mut blocks = self.select_blocks(range, |block| block.spans == 0);
         blocks.retain(|block| !block.is_rollup_only);
-        blocks
-    }
-
-    /// The result of [`TenantSnapshot::blocks_in`], without blocks that are already reported as
-    /// missing. If a block could not list its split traces but can now be read, their spans would
-    /// count twice.
-    pub(crate) fn remaining_blocks(
-        &self,
-        range: TimeRange,
-        horizon: u64,
-        wide: bool,
-        missing: &MissingSources,
-    ) -> Vec<BlockRef> {
-        let mut blocks = self.blocks_in(range, horizon, wide);
-        blocks.retain(|block| missing.is_empty() || !missing.contains(&block.display_name()));
         blocks
     }
 }

@@ -8,7 +8,7 @@ use clew_runtime::ServiceError;
 
 use super::fetch::{FetchedFragments, exceeds_fetch_limit};
 use super::logs::LogAttachment;
-use crate::error::{ReadError, ReadResult, to_service_error};
+use crate::error::{ReadError, ReadResult};
 use crate::fanout::scope::QueryScope;
 use crate::partial::missing::MissingSources;
 
@@ -75,7 +75,7 @@ pub(crate) async fn count_skipping_damaged<T, F: Future<Output = Result<T, Query
 ) -> Result<Vec<T>, ServiceError> {
     match count(traces.clone()).await {
         Ok(part) => return Ok(vec![part]),
-        Err(error) if error.kind() != ErrorKind::Corrupt => return Err(to_service_error(error)),
+        Err(error) if error.kind() != ErrorKind::Corrupt => return Err(error.into()),
         Err(_) => {}
     }
     let mut parts = Vec::new();
@@ -86,7 +86,7 @@ pub(crate) async fn count_skipping_damaged<T, F: Future<Output = Result<T, Query
             Err(error) if error.kind() == ErrorKind::Corrupt => {
                 missing.add("trace", format!("trace {id}"), error.to_string());
             }
-            Err(error) => return Err(to_service_error(error)),
+            Err(error) => return Err(error.into()),
         }
     }
     Ok(parts)

@@ -15,7 +15,7 @@ use clew_rollup::SpanTrees;
 use clew_runtime::ServiceError;
 use clew_runtime::memory_budget::{self, MemoryReservation};
 
-use crate::error::{ReadResult, to_service_error};
+use crate::error::ReadResult;
 use crate::fanout::heads::collect_head_responses;
 use crate::fanout::leaf_query::FetchLeafQuery;
 use crate::fanout::scope::QueryScope;
@@ -33,10 +33,10 @@ impl QueryScope<'_> {
         missing: &mut MissingSources,
     ) -> ReadResult<FetchedFragments> {
         let mut fragments = self.fragments_from_heads(fetch, missing).await?;
-        let mut extent = self.extend_range(self.range.widened(self.context.horizon()), &fragments);
+        let mut extent = self.extend_range(self.range_with_horizon(), &fragments);
         let mut queried: BTreeSet<ObjectKey> = BTreeSet::new();
         loop {
-            let blocks = self.snapshot.blocks_in(extent, 0, false);
+            let blocks = self.snapshot.blocks_in(extent);
             let mut fresh: Vec<BlockRef> =
                 blocks.into_iter().filter(|block| queried.insert(block.object)).collect();
             if fresh.is_empty() {
@@ -84,10 +84,7 @@ impl QueryScope<'_> {
         }
         let limit = self.context.config.query.fetched_bytes_max.0;
         if fragments.inspected.bytes > limit {
-            return Err(to_service_error(QueryError::LimitExceeded {
-                what: "bytes of traces",
-                limit,
-            }));
+            return Err(QueryError::LimitExceeded { what: "bytes of traces", limit }.into());
         }
         Ok(fragments)
     }

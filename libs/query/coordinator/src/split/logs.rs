@@ -28,8 +28,7 @@ impl QueryScope<'_> {
     /// Whether a trace in the range may have log records.
     pub(crate) fn has_logs(self) -> bool {
         let logs = self.snapshot.logs();
-        !logs.cuts.is_empty()
-            || !logs.blocks_in(self.range, self.context.horizon(), true).is_empty()
+        !logs.cuts.is_empty() || !logs.blocks_in(self.range_with_horizon()).is_empty()
     }
 
     /// Fetches the log records of these traces from every source near the time range.

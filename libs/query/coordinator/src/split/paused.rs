@@ -15,7 +15,7 @@ use clew_traceql::{CompareOp, FieldExpr, FieldRef, Intrinsic, ParsedQuery, Query
 
 use super::detached::ExtentsLeafQuery;
 use crate::cost::StepCost;
-use crate::error::{ReadResult, to_service_error};
+use crate::error::ReadResult;
 use crate::fanout::leaf_query::{CopyPeriodLeafQuery, SearchLeafQuery};
 use crate::fanout::scope::QueryScope;
 use crate::partial::missing::{ESTIMATED, MissingSources};
@@ -197,7 +197,7 @@ impl QueryScope<'_> {
         reads_logs: bool,
         missing: &mut MissingSources,
     ) -> ReadResult<PausedTraces> {
-        let (horizon, near) = (self.context.horizon(), self.range.widened(self.context.horizon()));
+        let (horizon, near) = (self.context.horizon(), self.range_with_horizon());
         if !reads_logs || !self.snapshot.has_logs_outside(near) {
             return Ok(PausedTraces::default());
         }
@@ -216,7 +216,7 @@ impl QueryScope<'_> {
             spans_per_spanset: 1,
             ..SearchRequest::default()
         };
-        let plan = SearchPlan::new(&long, &request).map_err(to_service_error)?;
+        let plan = SearchPlan::new(&long, &request)?;
         let query = SearchLeafQuery { request: &request, plan: &plan, deadline: None };
         let responses = self.query_leaves(&self.blocks(false, missing), &query, missing).await?;
         let found = responses.iter().flat_map(|response| &response.traces);
@@ -328,7 +328,7 @@ impl PauseSearch<'_> {
             false => Some(if fits(later, LATER_BUDGET) { period } else { in_range }),
         };
         self.is_cut |= listed != Some(period);
-        listed.map(|period| scope.snapshot.blocks_in(period, 0, false)).unwrap_or_default()
+        listed.map(|period| scope.snapshot.blocks_in(period)).unwrap_or_default()
     }
 
     async fn list_rootless(
@@ -358,7 +358,7 @@ impl PauseSearch<'_> {
             return Ok(rootless);
         };
         let ids = Vec::from_iter(rootless.keys().copied());
-        let near = scope.snapshot.blocks_in(period, horizon, true);
+        let near = scope.snapshot.blocks_in(period.widened(horizon));
         let near = scope.context.blocks.candidate_blocks(&near, &ids);
         let query = ExtentsLeafQuery::WithRoot(&ids);
         let lists = scope.query_leaves(&near, &query, &mut self.unreadable).await?;
@@ -406,8 +406,7 @@ impl PauseSearch<'_> {
             traces = self.keep_first(traces, limit.max(self.query.limit));
         }
         let ids = Vec::from_iter(traces.into_keys());
-        let blocks =
-            scope.blocks_with_traces(&scope.snapshot.blocks_in(reach, 0, false), &ids).await;
+        let blocks = scope.blocks_with_traces(&scope.snapshot.blocks_in(reach), &ids).await;
         let extents = scope.extents(&blocks, &ids, &mut self.unreadable).await?;
         scope.context.blocks.cache_filters(&blocks);
         for (id, KnownFragments { period, are_several }) in join_extents(extents) {

@@ -6,15 +6,13 @@ use clew_model::TimeRange;
 use clew_runtime::ServiceError;
 
 use super::listing::{TraceListing, TraceOrigin};
-use super::{SNAPSHOTS_MAX, flushed_too_often};
 use crate::coordinator::QueryCoordinator;
-use crate::error::{ReadResult, unless_restarted};
+use crate::error::ReadResult;
 use crate::fanout::leaf_query::{FetchDetail, FetchLeafQuery};
 use crate::fanout::scope::QueryScope;
 use crate::partial::missing::MissingSources;
 use crate::snapshot::block_ref::BlockRef;
 use crate::snapshot::selection::ShardSelection;
-use crate::snapshot::tenant::TenantSnapshot;
 use crate::split::fetch::FetchedFragments;
 
 impl QueryCoordinator {
@@ -37,40 +35,8 @@ impl QueryCoordinator {
             TraceOrigin::Head(shard) => Some(shard),
             TraceOrigin::Split => None,
         };
-        // If all traces are in one shard, only those that may have the first need a cut.
-        let mut sample = shard.and(fetch.ids.first().copied());
-        for _ in 0..SNAPSHOTS_MAX {
-            let mut snapshot = self
-                .context
-                .snapshots
-                .take(
-                    &listing.snapshot.tenant,
-                    sample.map_or(ShardSelection::All, ShardSelection::Trace),
-                )
-                .await?;
-            let has_shard = snapshot.cuts.iter().any(|cut| Some(ShardId(cut.shard)) == shard);
-            if !has_shard && sample.take().is_some() {
-                continue;
-            }
-            let mut missing = std::mem::take(&mut snapshot.missing);
-            snapshot.report_known_missing(group.range, &mut missing);
-            listing.policy.check_sources(&missing)?;
-            let (range, missing) = (group.range, &mut missing);
-            let step = match shard {
-                Some(shard) => self.fetch_from_shard(snapshot, shard, fetch, range, missing).await,
-                None => {
-                    QueryScope::new(&self.context, &snapshot, range, false)
-                        .gather_fragments(fetch, missing)
-                        .await
-                }
-            };
-            if let Some(fragments) = unless_restarted(step)? {
-                listing.policy.check_sources(missing)?;
-                return Ok(fragments);
-            }
-            self.context.metrics.restarts.inc();
-        }
-        Err(flushed_too_often())
+        self.retry_after_flushes(|| self.fetch_from_snapshot(listing, shard, fetch, group.range))
+            .await
     }
 
     /// The carriers of the same traces. They may be in any source, wherever the spans are.
@@ -82,20 +48,16 @@ impl QueryCoordinator {
         let Some(group) = listing.next_group().filter(|_| listing.has_logs) else {
             return Ok(FetchedFragments::default());
         };
-        for _ in 0..SNAPSHOTS_MAX {
-            let mut snapshot =
-                self.context.snapshots.take(&listing.snapshot.tenant, ShardSelection::All).await?;
+        let (tenant, ids) = (&listing.snapshot.tenant, &listing.next_ids()[..count]);
+        let attempt = || async move {
+            let mut snapshot = self.context.snapshots.take(tenant, ShardSelection::All).await?;
             let mut missing = std::mem::take(&mut snapshot.missing);
             let scope = QueryScope::new(&self.context, &snapshot, group.range, false);
-            if let Some(carriers) = unless_restarted(
-                scope.gather_logs(&listing.next_ids()[..count], &mut missing).await,
-            )? {
-                listing.policy.check_sources(&missing)?;
-                return Ok(carriers);
-            }
-            self.context.metrics.restarts.inc();
-        }
-        Err(flushed_too_often())
+            let carriers = scope.gather_logs(ids, &mut missing).await?;
+            listing.policy.check_sources(&missing)?;
+            Ok(carriers)
+        };
+        self.retry_after_flushes(attempt).await
     }
 
     /// Reads a block with the deletions that apply now. `None` if the catalog no longer lists it.
@@ -127,22 +89,39 @@ impl QueryCoordinator {
         Ok(Some(fragments))
     }
 
-    /// Reads the head of a shard and its blocks in `range`. Flushes and merges keep traces in their
-    /// shard.
-    async fn fetch_from_shard(
+    /// Reads the heads and the blocks in `range` of a new snapshot. Flushes and merges keep traces in their
+    /// `shard`, so if that is known, no other is read.
+    async fn fetch_from_snapshot(
         &self,
-        mut snapshot: TenantSnapshot,
-        shard: ShardId,
+        listing: &TraceListing,
+        shard: Option<ShardId>,
         fetch: FetchLeafQuery<'_>,
         range: TimeRange,
-        missing: &mut MissingSources,
     ) -> ReadResult<FetchedFragments> {
-        snapshot.cuts.retain(|cut| cut.shard == shard.0);
-        snapshot.shards = Some([shard].into());
+        let take = |shards| self.context.snapshots.take(&listing.snapshot.tenant, shards);
+        // If all traces are in one shard, only those that may have the first need a cut.
+        let first = shard.and(fetch.ids.first().copied());
+        let mut snapshot = take(first.map_or(ShardSelection::All, ShardSelection::Trace)).await?;
+        if first.is_some() && snapshot.cuts.iter().all(|cut| Some(ShardId(cut.shard)) != shard) {
+            snapshot = take(ShardSelection::All).await?;
+        }
+        let missing = &mut std::mem::take(&mut snapshot.missing);
+        snapshot.report_known_missing(range, missing);
+        listing.policy.check_sources(missing)?;
+        if let Some(shard) = shard {
+            snapshot.cuts.retain(|cut| cut.shard == shard.0);
+            snapshot.shards = Some([shard].into());
+        }
         let scope = QueryScope::new(&self.context, &snapshot, range, false);
-        let mut fragments = scope.fragments_from_heads(fetch, missing).await?;
-        let blocks = snapshot.blocks_in(range, 0, false);
-        fragments.add(scope.fragments_from_blocks(&blocks, fetch, missing).await?);
+        let fragments = if shard.is_some() {
+            let mut fragments = scope.fragments_from_heads(fetch, missing).await?;
+            let blocks = snapshot.blocks_in(range);
+            fragments.add(scope.fragments_from_blocks(&blocks, fetch, missing).await?);
+            fragments
+        } else {
+            scope.gather_fragments(fetch, missing).await?
+        };
+        listing.policy.check_sources(missing)?;
         Ok(fragments)
     }
 }

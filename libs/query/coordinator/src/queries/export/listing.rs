@@ -15,10 +15,10 @@ use clew_runtime::ServiceError;
 use futures::future::join_all;
 use futures::stream::{self, StreamExt, TryStreamExt};
 
+use super::ExportCursor;
 use super::policy::{ExportPolicy, is_in_sample};
-use super::{ExportCursor, SNAPSHOTS_MAX, flushed_too_often};
 use crate::coordinator::QueryCoordinator;
-use crate::error::{ReadError, ReadResult, to_service_error, unless_restarted};
+use crate::error::ReadResult;
 use crate::fanout::heads::collect_head_responses;
 use crate::fanout::leaf_query::SearchLeafQuery;
 use crate::fanout::scope::QueryScope;
@@ -171,7 +171,7 @@ async fn paused_traces(
         return Ok(PausedTraces::default());
     }
     let request = query::SearchRequest { limit: 1, spans_per_spanset: 1, ..cursor.request.clone() };
-    let plan = SearchPlan::new(cursor.plan.query(), &request).map_err(to_service_error)?;
+    let plan = SearchPlan::new(cursor.plan.query(), &request)?;
     let (is_local, reads_logs) = (plan.is_local(), plan.log_plan().is_some());
     let query = PauseQuery { is_local, reads_logs, ..PauseQuery::of_range(scope.range, selectors) };
     // An export has no mark, and failing beyond the budget would rule out every long one.
@@ -180,21 +180,7 @@ async fn paused_traces(
 
 impl QueryCoordinator {
     /// Takes a snapshot, and lists its heads.
-    pub(super) async fn start_listing(
-        &self,
-        tenant: &TenantId,
-        cursor: &ExportCursor,
-    ) -> Result<TraceListing, ServiceError> {
-        for _ in 0..SNAPSHOTS_MAX {
-            if let Some(listing) = unless_restarted(self.list_snapshot(tenant, cursor).await)? {
-                return Ok(listing);
-            }
-            self.context.metrics.restarts.inc();
-        }
-        Err(flushed_too_often())
-    }
-
-    async fn list_snapshot(
+    pub(super) async fn list_snapshot(
         &self,
         tenant: &TenantId,
         cursor: &ExportCursor,
@@ -228,14 +214,14 @@ impl QueryCoordinator {
             spans_per_spanset: 1,
             ..cursor.request.clone()
         };
-        let plan = SearchPlan::new(cursor.plan.query(), &request).map_err(to_service_error)?;
+        let plan = SearchPlan::new(cursor.plan.query(), &request)?;
         let heads = stream::iter(scope.snapshot.cuts.clone())
             .map(|cut| self.list_head(&snapshot, cut, request.clone(), &plan, &cursor.policy))
             .buffered(HEADS_AT_ONCE);
-        let heads: Vec<Option<HeadCandidates>> = heads.try_collect().await?;
-        let heads: Vec<_> = heads.into_iter().collect::<Option<_>>().ok_or(ReadError::Restart)?;
+        let heads: Vec<HeadCandidates> = heads.try_collect().await?;
         let is_wide = !split.is_empty() && cursor.blocks_max.is_none();
-        let blocks = scope.snapshot.blocks_in(cursor.range, self.context.horizon(), is_wide);
+        let margin = if is_wide { self.context.horizon() } else { 0 };
+        let blocks = scope.snapshot.blocks_in(cursor.range.widened(margin));
         // The rest can take hours, and reads no head of this snapshot.
         snapshot.cut_guards.clear();
         let one_in = cursor.blocks_max.map_or(1, |max| blocks.len().div_ceil(max.max(1)).max(1));
@@ -269,7 +255,7 @@ impl QueryCoordinator {
         Ok(listing)
     }
 
-    /// Searches a head page by page, newest first. `None` if it was flushed in the meantime.
+    /// Searches a head page by page, newest first.
     async fn list_head(
         &self,
         snapshot: &TenantSnapshot,
@@ -277,21 +263,17 @@ impl QueryCoordinator {
         mut request: query::SearchRequest,
         plan: &SearchPlan,
         policy: &ExportPolicy,
-    ) -> Result<Option<HeadCandidates>, ServiceError> {
-        let snapshot = snapshot.with_only_head(cut);
+    ) -> ReadResult<HeadCandidates> {
+        let snapshot = snapshot.with_sources(Vec::new(), |shard| shard == cut.shard);
         let (mut ids, mut split, mut oldest) = (Vec::new(), Vec::new(), u64::MAX);
         loop {
             let mut missing = MissingSources::default();
             let search = SearchLeafQuery { request: &request, plan, deadline: None };
             let responses = self.context.query_heads(&snapshot, &search).await;
-            let Some(pages) =
-                unless_restarted(collect_head_responses(responses, false, &mut missing))?
-            else {
-                return Ok(None);
-            };
+            let pages = collect_head_responses(responses, false, &mut missing)?;
             policy.check_sources(&missing)?;
             let (_, page) = pages.into_iter().next().unwrap_or_default();
-            split.extend(decode_ids(&page.split_candidates).map_err(to_service_error)?);
+            split.extend(decode_ids(&page.split_candidates)?);
             for found in &page.traces {
                 ids.extend(TraceId::from_wire(&found.trace_id));
                 oldest = oldest.min(found.start_unix_nanos);
@@ -299,10 +281,7 @@ impl QueryCoordinator {
             if page.traces.len() < request.limit as usize {
                 let range = TimeRange { start: UnixNanos(oldest), end: UnixNanos(u64::MAX) };
                 let origin = TraceOrigin::Head(ShardId(cut.shard));
-                return Ok(Some(HeadCandidates {
-                    whole: TraceGroup { origin, range, ids },
-                    split,
-                }));
+                return Ok(HeadCandidates { whole: TraceGroup { origin, range, ids }, split });
             }
             // The next page includes the oldest start, which further traces may share. An end of
             // zero would mean none.
@@ -329,7 +308,7 @@ impl QueryCoordinator {
         }
         let mut found = Vec::new();
         for (block, read) in listing.blocks.iter().zip(join_all(reads).await) {
-            let read = read.map_err(to_service_error).map_err(|error| match error.kind {
+            let read = read.map_err(ServiceError::from).map_err(|error| match error.kind {
                 // It is not the export that does not exist.
                 ErrorKind::NotFound => ServiceError { kind: ErrorKind::Unavailable, ..error },
                 _ => error,

@@ -11,7 +11,7 @@ use clew_runtime::memory_budget::is_too_large;
 use super::scan::MetricsScan;
 use crate::coordinator::QueryCoordinator;
 use crate::cost::StepCost;
-use crate::error::{ReadError, ReadResult, to_service_error};
+use crate::error::{ReadError, ReadResult};
 use crate::fanout::scope::QueryScope;
 use crate::partial::missing::MissingSources;
 use crate::request::metrics::{MetricsRequest, MetricsSampling};
@@ -64,8 +64,7 @@ impl MetricsScan<'_> {
         };
         let inspected = rollups.inspected;
         scope.record(StepCost { nanos, inspected, ..StepCost::new("estimate from rollups", 0) });
-        let estimate = context.compute(move || estimator.estimate(&rollups.rollup)).await?;
-        let mut partial = estimate.map_err(to_service_error)?;
+        let mut partial = context.compute(move || estimator.estimate(&rollups.rollup)).await??;
         partial.iter_mut().for_each(|partial| partial.inspected = inspected);
         Ok(partial)
     }

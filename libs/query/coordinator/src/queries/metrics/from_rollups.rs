@@ -10,7 +10,7 @@ use clew_runtime::memory_budget::is_too_large;
 
 use super::scan::MetricsScan;
 use crate::cost::StepCost;
-use crate::error::{ReadError, ReadResult, to_service_error};
+use crate::error::{ReadError, ReadResult};
 use crate::fanout::scope::QueryScope;
 use crate::partial::missing::MissingSources;
 use crate::rollup_cache::{RollupReader, RollupStore};
@@ -51,7 +51,7 @@ impl MetricsScan<'_> {
         };
         let (metrics_plan, inspected) = (self.plan.clone(), rollups.inspected);
         let count = move || PartialMetrics::from_rollup(&rollups.rollup, &metrics_plan);
-        let Some(mut partial) = context.compute(count).await?.map_err(to_service_error)? else {
+        let Some(mut partial) = context.compute(count).await?? else {
             return Ok(None);
         };
         missing.merge(of_rollups);
@@ -102,7 +102,7 @@ impl MetricsScan<'_> {
             partition: None,
             ..request
         })?;
-        let blocks = scope.snapshot.blocks_in(scope.range, 0, false);
+        let blocks = scope.snapshot.blocks_in(scope.range);
         // The choice by a hash changes little as the range moves, so most of the blocks are cached.
         let periods = blocks.chunks(blocks.len().div_ceil(sources).max(1));
         let blocks = Vec::from_iter(
@@ -126,7 +126,7 @@ impl MetricsScan<'_> {
         scope: QueryScope<'_>,
     ) -> ReadResult<PartialMetrics> {
         let mut partial = self.sample_exemplars(scope, EXEMPLAR_SOURCES).await?;
-        partial.count_exemplars().map_err(to_service_error)?;
+        partial.count_exemplars()?;
         Ok(partial)
     }
 }

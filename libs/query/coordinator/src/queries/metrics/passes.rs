@@ -6,13 +6,14 @@
 
 use clew_engine::{GroupPartition, MetricsEvaluator, PartialMetrics, SeriesOptions};
 use clew_model::TenantId;
+use clew_proto::query::v1 as query;
 use clew_runtime::ServiceError;
 use clew_runtime::memory_budget::{self, MemoryReservation, is_too_large};
 
 use super::{MetricsOutput, MetricsRead, MetricsScan, TenantPartials};
 use crate::coordinator::QueryCoordinator;
 use crate::cost::StepCost;
-use crate::error::{invalid_request, to_service_error};
+use crate::error::invalid_request;
 use crate::partial::missing::{MissingSources, PartialResult};
 use crate::progress::SeriesProgress;
 use crate::queries::search::{QueryExplanation, SearchExtent};
@@ -58,7 +59,7 @@ impl PassTotals {
             reservations.push(reservation);
             costs.into_iter().for_each(|cost| self.add_step(cost));
             for (sum, partials) in sums.iter_mut().zip(partials) {
-                sum.merge(partials).map_err(to_service_error)?;
+                sum.merge(partials)?;
             }
         }
         sums.iter().for_each(|sum| self.cost.add(0, Some(&sum.inspected)));
@@ -101,12 +102,16 @@ impl QueryCoordinator {
         let mut is_estimate = metrics.grid != requested_grid;
         let streamed = (tenants.len() == 1 && metrics.is_monotonic()).then_some(metrics);
         let mut parts = Vec::new();
-        for query in metrics.expr.queries() {
-            parts.push(MetricsScan {
-                progress: progress.clone(),
-                streamed,
-                ..self.subquery_for(query, metrics)?
-            });
+        for subquery in metrics.expr.queries() {
+            let request = query::MetricsRequest {
+                exemplars: metrics.exemplars,
+                series_max: metrics.series_max,
+                as_stored: metrics.as_stored,
+                without_rollups: metrics.without_rollups,
+                ..query::MetricsRequest::default()
+            };
+            let scan = self.compile_subquery(subquery.clone(), request, metrics.grid)?;
+            parts.push(MetricsScan { progress: progress.clone(), streamed, ..scan });
         }
         let mut evaluator = MetricsEvaluator::new(&metrics.expr, self.series_options(metrics));
         let mut partition = self.first_partition(evaluator.partitionable(), tenants.len());
@@ -119,14 +124,9 @@ impl QueryCoordinator {
             for (part, is_partitionable) in parts.iter_mut().zip(evaluator.partitionable()) {
                 part.plan = part.plan.with_partition(partition.filter(|_| *is_partitionable));
             }
-            let read = MetricsRead {
-                parts: &parts,
-                range: metrics.range(),
-                sampling: metrics.sampling,
-                options: self.rollup_options(),
-            };
+            let read = MetricsRead::new(self, &parts, metrics.sampling);
             let smaller = partition.map(|partition| partition.divide_memory(RETRY_MEMORY_DIVISOR));
-            let (partials, missing) = match self.run(tenants, &read).await {
+            let (partials, missing) = match self.run(tenants, metrics.range(), &read).await {
                 Err(error) if is_too_large(&error) && smaller != partition => {
                     partition = smaller;
                     continue;
@@ -137,15 +137,15 @@ impl QueryCoordinator {
             let (sums, sum_reservations) = totals.add_pass(&parts, partials)?;
             is_estimate |= metrics.sampling == MetricsSampling::Estimate
                 && sums.iter().any(PartialMetrics::is_estimate);
-            reservation.set(evaluator.bytes_to_add(&sums).map_err(to_service_error)?).await?;
+            reservation.set(evaluator.bytes_to_add(&sums)?).await?;
             let add = move || evaluator.add(sums).map(|covered| (evaluator, covered));
             let covered;
-            (evaluator, covered) = self.compute(add).await?.map_err(to_service_error)?;
+            (evaluator, covered) = self.compute(add).await??;
             drop(sum_reservations);
             reservation.set(evaluator.bytes()).await?;
             partition = covered.and_then(GroupPartition::next);
         }
-        let series = self.compute(move || evaluator.finish()).await?.map_err(to_service_error)?;
+        let series = self.compute(move || evaluator.finish()).await??;
         let PassTotals { passes, extent, coverage, steps, cost, missing } = totals;
         let mut explanation = explain(&parts, passes);
         explanation.steps = steps;

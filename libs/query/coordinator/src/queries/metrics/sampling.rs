@@ -9,7 +9,7 @@ use clew_proto::query::v1::MetricsRequest;
 
 use super::block_sample::{BlockExtent, BlockSample, thinning};
 use super::scan::{MetricsScan, MetricsSum};
-use crate::error::{ReadError, ReadResult, to_service_error};
+use crate::error::{ReadError, ReadResult};
 use crate::fanout::scope::QueryScope;
 use crate::partial::missing::{ESTIMATED, MissingSources};
 use crate::request::metrics::MetricsSampling;
@@ -57,7 +57,7 @@ struct CountedSample {
 
 impl CountedSample {
     fn has_few_matches(&mut self, sampling: MetricsSampling) -> ReadResult<bool> {
-        let matched = self.partial.matched_spans().map_err(to_service_error)?;
+        let matched = self.partial.matched_spans()?;
         let BlockSample { factors, step_spans, all_spans, sampled_spans, .. } = &self.sample;
         let one_in = f64::from(self.one_in);
         let is_rare = |estimate: u64, factor: f64, spans: f64, matches_min: f64| {
@@ -179,7 +179,7 @@ impl MetricsScan<'_> {
                 scan.query_leaves(scope.with_snapshot(&heads), &plan, blocks, missing).await?;
             has_skipped_traces |= part.is_estimate();
             if !has_heads {
-                part.scale(&sample.factors).map_err(to_service_error)?;
+                part.scale(&sample.factors)?;
             }
             sum.add(scope, vec![part]).await?;
         }

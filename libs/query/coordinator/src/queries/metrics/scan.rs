@@ -12,7 +12,7 @@ use clew_runtime::memory_budget::{self, MemoryReservation};
 use clew_traceql::ParsedQuery;
 
 use crate::cost::StepCost;
-use crate::error::{ReadResult, to_service_error};
+use crate::error::ReadResult;
 use crate::fanout::context::QueryContext;
 use crate::fanout::heads::collect_head_responses;
 use crate::fanout::leaf_query::{MetricsLeafQuery, decode_leaf_response};
@@ -64,8 +64,7 @@ impl<'a> MetricsScan<'a> {
         parsed: ParsedQuery,
         request: query::MetricsRequest,
     ) -> Result<Self, ServiceError> {
-        let plan = MetricsPlan::new(&parsed, &request, context.config.query.samples_max)
-            .map_err(to_service_error)?;
+        let plan = MetricsPlan::new(&parsed, &request, context.config.query.samples_max)?;
         Ok(MetricsScan {
             query: parsed,
             request,
@@ -209,7 +208,7 @@ impl<'a> MetricsScan<'a> {
         if partial.values().is_ok_and(|values| values <= SHOWN_VALUES_MAX) {
             let (partial, expr, window) = (partial.clone(), metrics.expr.clone(), metrics.window);
             let finish = move || partial.finish(window).map(|own| expr.combine(vec![own]));
-            let mut series = scope.context.compute(finish).await?.map_err(to_service_error)?;
+            let mut series = scope.context.compute(finish).await??;
             // Clients keep every exemplar that they receive, but better ones may still be found.
             series.iter_mut().for_each(|series| series.exemplars.clear());
             self.progress.publish(series);
@@ -239,7 +238,7 @@ impl MetricsSum {
     ) -> Result<(), ServiceError> {
         self.reservation.grow(parts.iter().map(PartialMetrics::bytes).sum()).await?;
         for part in parts {
-            self.partial.merge_clipped(part).map_err(to_service_error)?;
+            self.partial.merge_clipped(part)?;
         }
         // The span limit does not apply to spans that were counted from indexes.
         scope.context.check_cost(&Inspected { spans: 0, ..self.partial.inspected })?;
@@ -277,7 +276,7 @@ impl ShardQuery for MetricsScan<'_> {
         parts: [Self::Partial; 2],
     ) -> Result<Self::Partial, ServiceError> {
         let [mut sum, part] = parts;
-        sum.merge(part).map_err(to_service_error)?;
+        sum.merge(part)?;
         scope.context.check_cost(&Inspected { spans: 0, ..sum.inspected })?;
         self.publish_progress(scope, &sum).await?;
         Ok(sum)
@@ -292,7 +291,7 @@ impl ShardQuery for MetricsScan<'_> {
     }
 
     fn encode(partial: Self::Partial) -> Result<LeafResult, ServiceError> {
-        partial.encode().map(LeafResult::Metrics).map_err(to_service_error)
+        Ok(LeafResult::Metrics(partial.encode()?))
     }
 
     fn decode(&self, answer: Option<LeafResult>) -> Result<Self::Partial, ServiceError> {
@@ -341,7 +340,7 @@ impl TraceQuery for MetricsScan<'_> {
             for part in count_skipping_damaged(whole.traces, missing, count).await? {
                 cost.add(0, Some(&part.inspected));
                 context.check_cost(&cost.inspected)?;
-                partial.merge(part).map_err(to_service_error)?;
+                partial.merge(part)?;
             }
             self.progress.advance(1);
         }

@@ -6,7 +6,6 @@ use clew_proto::query::v1::{SearchRequest, SearchResponse};
 use clew_runtime::ServiceError;
 
 use crate::cost::StepCost;
-use crate::error::to_service_error;
 use crate::fanout::context::QueryContext;
 use crate::fanout::leaf_query::SearchLeafQuery;
 use crate::fanout::scope::QueryScope;
@@ -45,7 +44,7 @@ impl SearchScan {
         context: &QueryContext,
         request: SearchRequest,
     ) -> Result<SearchScan, ServiceError> {
-        let plan = SearchPlan::from_request(&request).map_err(to_service_error)?;
+        let plan = SearchPlan::from_request(&request)?;
         Ok(SearchScan {
             slow: context.blocks.engine().deadline_for(&request).map(SlowBlocks::new),
             request,

@@ -11,7 +11,7 @@ use clew_runtime::memory_budget::{self, MemoryReservation};
 use super::scan::{PartialSearch, SearchScan};
 use super::time_limit::within;
 use super::{SearchExtent, has_newest};
-use crate::error::{ReadResult, to_service_error};
+use crate::error::ReadResult;
 use crate::fanout::resumable::ResumableScope;
 use crate::fanout::scope::QueryScope;
 use crate::narrowing::{MatchLocation, NarrowedSources, ThinnedBlocks};
@@ -68,12 +68,8 @@ impl SlicedSearch<'_> {
         while let Some(next) = pending.pop() {
             self.set_range(next.range)?;
             let step = Box::pin(self.search_slice_again(next, time_limit, missing));
-            let step = match self.deadline {
-                Some(deadline) => {
-                    deadline.run(step).await.unwrap_or_else(|| Ok(interrupted(next.range)))
-                }
-                None => step.await,
-            };
+            let step = within(self.deadline.cloned(), step).await;
+            let step = step.unwrap_or_else(|| Ok(interrupted(next.range)));
             let outcome = match found {
                 // There is no progress to keep yet.
                 None => Some(step?),
@@ -130,7 +126,7 @@ impl SlicedSearch<'_> {
         let SearchScan { request, plan, .. } = &mut self.scan;
         if range != plan.range() {
             (request.start_unix_nanos, request.end_unix_nanos) = leaf_bounds(Some(range));
-            *plan = SearchPlan::new(plan.query(), request).map_err(to_service_error)?;
+            *plan = SearchPlan::new(plan.query(), request)?;
         }
         Ok(())
     }
@@ -227,7 +223,7 @@ impl SlicedSearch<'_> {
                 part
             }
         };
-        let extent = SearchExtent::from_blocks(&scope.snapshot.blocks_in(range, 0, false));
+        let extent = SearchExtent::from_blocks(&scope.snapshot.blocks_in(range));
         Ok(SliceOutcome::Searched(Box::new(part), extent))
     }
 }

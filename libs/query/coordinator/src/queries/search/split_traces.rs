@@ -25,13 +25,14 @@ const BATCH_SHARE: f64 = 0.9;
 
 impl LargeSplitTrace {
     /// `None` if the trace is not large.
-    fn new(id: TraceId, starts: impl Iterator<Item = u64>) -> Option<LargeSplitTrace> {
+    fn new(trace: &Trace) -> Option<LargeSplitTrace> {
         let (mut spans, mut first, mut last) = (0, u64::MAX, 0);
-        for start in starts {
+        for span in trace.spans.iter().filter_map(|span| SpanView::parse(&span.bytes).ok()) {
+            let start = span.start_unix_nanos;
             (spans, first, last) = (spans + 1, first.min(start), last.max(start));
         }
         let starts = TimeRange { start: UnixNanos(first), end: UnixNanos(last) };
-        (spans >= LARGE_TRACE_SPANS).then_some(LargeSplitTrace { id, starts })
+        (spans >= LARGE_TRACE_SPANS).then_some(LargeSplitTrace { id: trace.id, starts })
     }
 }
 
@@ -101,16 +102,7 @@ impl SplitSearch<'_> {
                 Box::pin(self.drop_continuations(&mut traces, starts_until, missing)).await?;
             }
             let large = traces.iter().filter(|trace| trace.spans.len() >= LARGE_TRACE_SPANS);
-            self.large.extend(large.filter_map(|trace| {
-                LargeSplitTrace::new(
-                    trace.id,
-                    trace
-                        .spans
-                        .iter()
-                        .filter_map(|span| SpanView::parse(&span.bytes).ok())
-                        .map(|span| span.start_unix_nanos),
-                )
-            }));
+            self.large.extend(large.filter_map(LargeSplitTrace::new));
             let search = |traces| context.blocks.engine().search_traces(traces, plan);
             let mut evaluated = count_skipping_damaged(traces, missing, search).await?;
             evaluated.iter_mut().for_each(|part| multiply_weights(part, &weights));

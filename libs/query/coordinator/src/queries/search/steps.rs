@@ -15,7 +15,7 @@ use futures::FutureExt;
 use super::horizon::HorizonBlocks;
 use super::scan::{PartialSearch, SearchScan, leaf_cost};
 use super::split_traces::SplitSearch;
-use crate::error::{ReadResult, to_service_error};
+use crate::error::ReadResult;
 use crate::fanout::heads::collect_head_responses;
 use crate::fanout::leaf_query::{LeafQuery, SearchLeafQuery, decode_leaf_response};
 use crate::fanout::resumable::ResumableScope;
@@ -147,7 +147,7 @@ impl TraceQuery for SearchScan {
         missing: &mut MissingSources,
     ) -> ReadResult<Self::Partial> {
         let (plan, response) = (&self.plan, &mut partial.response);
-        let mut candidates = decode_ids(&response.split_candidates).map_err(to_service_error)?;
+        let mut candidates = decode_ids(&response.split_candidates)?;
         candidates.retain(|id| !self.skipped.contains(id));
         let (kept, candidates): (Vec<_>, _) =
             candidates.into_iter().partition(|id| deferred.contains(id));

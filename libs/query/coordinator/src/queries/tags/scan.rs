@@ -18,7 +18,7 @@ use clew_traceql::AttributeScope;
 use futures::StreamExt;
 use prost::Message;
 
-use crate::error::{ReadResult, to_service_error};
+use crate::error::ReadResult;
 use crate::fanout::leaf_query::{LeafQuery, decode_leaf_response};
 use crate::fanout::scope::QueryScope;
 use crate::partial::missing::MissingSources;
@@ -121,11 +121,9 @@ impl<R: TagRequest> TagScan<R> {
             unsummarised.extend(blocks);
             let (request, engine) = (self.request.clone(), context.blocks.engine().clone());
             let add = move || {
-                Ok::<_, QueryError>(
-                    request.merge(vec![sum, request.list_summarised(&engine, &tags)?]),
-                )
+                request.list_summarised(&engine, &tags).map(|list| request.merge(vec![sum, list]))
             };
-            sum = context.compute(add).await?.map_err(to_service_error)?;
+            sum = context.compute(add).await??;
         }
         let request = self.request.with_scope(range, none);
         let mut responses = scope.query_leaves(&unsummarised, &request, missing).await?;
@@ -157,8 +155,7 @@ impl<R: TagRequest> TagScan<R> {
         let (request, mut lists) =
             (self.request.with_scope(range, &SplitSet::default()), Vec::new());
         while let Some(whole) = scope.next_whole_traces(&mut pending, missing).await? {
-            let list = request.list_traces(scope.context.blocks.engine(), whole.traces).await;
-            lists.push(list.map_err(to_service_error)?);
+            lists.push(request.list_traces(scope.context.blocks.engine(), whole.traces).await?);
         }
         Ok(lists)
     }
@@ -230,7 +227,7 @@ impl<R: TagRequest> TraceQuery for TagScan<R> {
         deferred: &SplitSet,
         missing: &mut MissingSources,
     ) -> ReadResult<Self::Partial> {
-        let mut candidates = decode_ids(R::candidates(&mut partial)).map_err(to_service_error)?;
+        let mut candidates = decode_ids(R::candidates(&mut partial))?;
         let mut ids = take_undeferred(&mut candidates, deferred).ids().to_vec();
         ids.retain(|id| !self.skipped.contains(id));
         *R::candidates(&mut partial) = encode_ids(&candidates).into();

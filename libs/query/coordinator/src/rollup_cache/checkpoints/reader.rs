@@ -9,7 +9,7 @@ use clew_runtime::memory_budget;
 
 use super::keys::{ManifestId, manifests_prefix};
 use super::manifest::MatchedCheckpoint;
-use crate::error::{ReadError, ReadResult, is_request_error, to_service_error};
+use crate::error::{ReadError, ReadResult, is_request_error};
 use crate::fanout::leaf_query::{FetchDetail, FetchLeafQuery};
 use crate::fanout::scope::QueryScope;
 use crate::partial::missing::MissingSources;
@@ -142,7 +142,7 @@ impl QueryScope<'_> {
         let (mut ids, mut found) = (Vec::new(), Vec::new());
         for strays in &matched.manifest.strays {
             if UnixNanos(strays.max_unix_nanos) >= range.widened(context.horizon()).start {
-                ids.extend(decode_ids(&strays.ids).map_err(to_service_error)?);
+                ids.extend(decode_ids(&strays.ids)?);
             }
         }
         let (unsummed, options) = (matched.sources.with_summed(false), context.rollup_options());

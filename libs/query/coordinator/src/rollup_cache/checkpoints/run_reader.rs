@@ -1,5 +1,6 @@
 //! Decodes runs, and adds them up.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use clew_engine::{PartialRollup, RollupSum};
@@ -9,16 +10,17 @@ use clew_runtime::{ServiceError, memory_budget};
 use futures::stream::{self, StreamExt};
 use tokio::sync::Mutex;
 
-use super::keys::run_rollups;
-use super::runs::run_services;
+use super::keys::{run_key, run_rollups};
+use super::runs::{HEAD_SUMS_LEVEL, run_services};
 use crate::rollup_cache::RollupReader;
 use crate::rollup_cache::store::{DAMAGED, merge_error};
+use crate::rollup_cache::subtotal_cache::SubtotalInput;
 
 /// The chunks of one run that are in flight take up to this much memory.
 const RUN_READ_BYTES: u64 = 4 << 20;
 
 /// A run, and what to read of it.
-pub(super) type RunPart = (Run, RollupSelection);
+type RunPart = (Run, RollupSelection);
 
 impl RollupReader<'_> {
     /// What some runs add and retract.
@@ -30,8 +32,50 @@ impl RollupReader<'_> {
         self.read_run_parts(select_from_runs(runs, selection), selection).await
     }
 
-    /// The same for some parts of `selection`. Deletes a run that is damaged, so that it is summed again.
-    pub(super) async fn read_run_parts(
+    /// Like [`Self::read_runs`], but uses and updates the cache of subtotals.
+    pub(super) async fn read_runs_with_subtotal(
+        self,
+        runs: &[Run],
+        selection: &RollupSelection,
+    ) -> Result<PartialRollup, ServiceError> {
+        let Some(stable) = self.subtotal_minutes(selection) else {
+            return self.read_runs(runs, selection).await;
+        };
+        let with_minutes = |minutes| RollupSelection { minutes, scope: None, ..selection.clone() };
+        let Range { start, end } = selection.minutes;
+        let (of_heads, mut checkpoint): (Vec<Run>, Vec<Run>) =
+            runs.iter().partition(|run| run.level == HEAD_SUMS_LEVEL);
+        let mut rest = select_from_runs(&of_heads, selection);
+        for minutes in [start..stable.start, stable.end..end] {
+            rest.extend(select_from_runs(&checkpoint, &with_minutes(minutes)));
+        }
+        let middle = &with_minutes(stable);
+        checkpoint.retain(|run| select_from_run(run, middle).is_some());
+        let inputs = Vec::from_iter(checkpoint.iter().map(|run| SubtotalInput {
+            object: run_key(&self.scope.snapshot.tenant, run).into(),
+            minutes: run.valid_from_minute..run.until_minute,
+        }));
+        let read = |unread: Vec<Range<Minute>>| {
+            let select =
+                |(run, minutes)| Some((run, select_from_run(&run, &with_minutes(minutes))?));
+            self.read_run_parts(
+                checkpoint.into_iter().zip(unread).filter_map(select).collect(),
+                middle,
+            )
+        };
+        let mut sum = Box::pin(self.read_subtotal(inputs, middle, read)).await?;
+        let mut reservation = memory_budget::new_reservation();
+        reservation.grow(sum.bytes()).await?;
+        let rest = self.read_run_parts(rest, selection).await?;
+        let add = move || {
+            sum.merge(rest);
+            sum
+        };
+        self.scope.context.compute(add).await
+    }
+
+    /// Adds up some parts of `selection`. Deletes a run that is damaged, so that it is summed again.
+    async fn read_run_parts(
         self,
         parts: Vec<RunPart>,
         selection: &RollupSelection,
@@ -74,7 +118,7 @@ impl RollupReader<'_> {
 }
 
 /// The runs that may have cells of a selection.
-pub(super) fn select_from_runs(runs: &[Run], selection: &RollupSelection) -> Vec<RunPart> {
+fn select_from_runs(runs: &[Run], selection: &RollupSelection) -> Vec<RunPart> {
     runs.iter().filter_map(|run| Some((*run, select_from_run(run, selection)?))).collect()
 }
 

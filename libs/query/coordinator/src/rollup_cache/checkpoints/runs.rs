@@ -13,7 +13,7 @@ use clew_runtime::{Rng, ServiceError};
 use futures::stream::{self, StreamExt, TryStreamExt};
 
 use super::keys::run_key;
-use crate::error::{invalid_request, to_service_error};
+use crate::error::invalid_request;
 use crate::fanout::block_placer::BlockClient;
 use crate::fanout::scope::QueryScope;
 use crate::partial::missing::MissingSources;
@@ -160,7 +160,7 @@ impl RunWriter<'_> {
         let (LeafOperation::Rollup(plan), Some(run)) = (leaf_operation, request.run) else {
             return Err(invalid_request("a run needs a rollup query and a level"));
         };
-        let plan = RollupPlan::from_request(&plan).map_err(to_service_error)?;
+        let plan = RollupPlan::from_request(&plan)?;
         let input = match request.merged_runs.as_slice() {
             [] => RunInput::Sources(split),
             runs => RunInput::Runs(runs),

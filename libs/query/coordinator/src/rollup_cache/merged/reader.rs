@@ -3,11 +3,11 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use clew_engine::{RollupPlan, RollupSum};
+use clew_engine::{PartialRollup, RollupPlan, RollupSum};
 use clew_model::inject_bug;
 use clew_rollup::{FamilySet, MINUTE_NANOS, Minute, RollupSelection};
 use clew_runtime::ServiceError;
-use clew_runtime::memory_budget::MemoryReservation;
+use clew_runtime::memory_budget::{self, MemoryReservation};
 use futures::FutureExt;
 use futures::stream::{self, StreamExt};
 use tokio::sync::Mutex;
@@ -15,9 +15,11 @@ use tokio::sync::Mutex;
 use super::key::{MergedRollupKey, parse_listing, tenant_prefix};
 use super::period::time_range;
 use crate::fanout::leaf_query::RollupLeafQuery;
+use crate::fanout::scope::QueryScope;
 use crate::rollup_cache::RollupReader;
 use crate::rollup_cache::reader::has_dimensions;
 use crate::rollup_cache::store::{DAMAGED, StoredRollup};
+use crate::rollup_cache::subtotal_cache::{SubtotalInput, intersect};
 
 /// Number of merged rollups that one query decodes concurrently.
 const SLICES_AT_ONCE: usize = 3;
@@ -26,10 +28,30 @@ const LISTING_AGE_MAX: Duration = Duration::from_secs(30);
 
 /// A part of a selection, and the merged rollup that has it.
 #[derive(Clone)]
-pub(super) struct MergedRollupSlice {
-    pub(super) key: MergedRollupKey,
-    pub(super) stored: StoredRollup,
-    pub(super) minutes: Range<Minute>,
+struct MergedRollupSlice {
+    key: MergedRollupKey,
+    stored: StoredRollup,
+    minutes: Range<Minute>,
+}
+
+impl MergedRollupSlice {
+    /// What it has of `minutes`, whose borders must be those of its steps.
+    fn clip(&self, minutes: &Range<Minute>) -> Option<MergedRollupSlice> {
+        let minutes = intersect(&self.minutes, minutes);
+        (!minutes.is_empty()).then(|| MergedRollupSlice { minutes, ..self.clone() })
+    }
+}
+
+enum SliceReadError {
+    /// The query goes on without these.
+    Unreadable(Vec<MergedRollupKey>),
+    Failed(ServiceError),
+}
+
+impl From<ServiceError> for SliceReadError {
+    fn from(error: ServiceError) -> SliceReadError {
+        SliceReadError::Failed(error)
+    }
 }
 
 impl RollupReader<'_> {
@@ -44,14 +66,15 @@ impl RollupReader<'_> {
         let mut usable = self.slices_without_head_spans(plan, &slices).await;
         let sum = loop {
             let sum = RollupSum::new(selection);
-            let unreadable =
-                Box::pin(self.add_slices_with_subtotal(&usable, selection, &sum, reservation))
-                    .await?;
-            if unreadable.is_empty() {
-                break sum;
+            let added = self.add_slices_with_subtotal(&usable, selection, &sum, reservation);
+            match Box::pin(added).await {
+                Ok(()) => break sum,
+                // A read that has failed halfway has spoilt the sum.
+                Err(SliceReadError::Unreadable(keys)) => {
+                    usable.retain(|of| !keys.contains(&of.key))
+                }
+                Err(SliceReadError::Failed(error)) => return Err(error),
             }
-            // A read that has failed halfway has spoilt the sum.
-            usable.retain(|slice| !unreadable.contains(&slice.key));
         };
         self.scope.context.metrics.merged_rollup_reads.inc_by(usable.len() as u64);
         let (mut remaining, mut next) = (Vec::new(), selection.minutes.start);
@@ -64,14 +87,51 @@ impl RollupReader<'_> {
         Ok((sum, remaining))
     }
 
-    /// Returns the merged rollups that could not be read.
-    pub(super) async fn add_slices(
+    /// Like [`Self::add_slices`], but uses and updates the cache of subtotals. `sum` must be empty.
+    async fn add_slices_with_subtotal(
         self,
         slices: &[MergedRollupSlice],
         selection: &RollupSelection,
         sum: &RollupSum,
         reservation: &Mutex<MemoryReservation>,
-    ) -> Result<Vec<MergedRollupKey>, ServiceError> {
+    ) -> Result<(), SliceReadError> {
+        let Some(stable) = self.subtotal_minutes(selection) else {
+            return self.add_slices(slices, selection, sum, reservation).await;
+        };
+        let clip = |minutes| Vec::from_iter(slices.iter().filter_map(|slice| slice.clip(&minutes)));
+        let ends = [0..stable.start, stable.end..Minute::MAX].map(clip).concat();
+        let middle = &clip(stable);
+        if let (Some(first), Some(last)) = (middle.first(), middle.last()) {
+            let minutes = first.minutes.start..last.minutes.end;
+            let selection = &RollupSelection { minutes, scope: None, ..selection.clone() };
+            let inputs = Vec::from_iter(middle.iter().map(|slice| SubtotalInput {
+                object: slice.stored.object.clone(),
+                minutes: slice.minutes.clone(),
+            }));
+            let read = |unread: Vec<Range<Minute>>| async move {
+                let unread =
+                    Vec::from_iter(middle.iter().zip(unread).filter_map(|(of, at)| of.clip(&at)));
+                let (sum, reservation) =
+                    (RollupSum::new(selection), Mutex::new(memory_budget::new_reservation()));
+                self.add_slices(&unread, selection, &sum, &reservation).await?;
+                let rollup = self.scope.context.compute(move || sum.take()).await?;
+                Ok::<_, SliceReadError>(PartialRollup { rollup, ..PartialRollup::default() })
+            };
+            let (subtotal, total) =
+                (self.read_subtotal(inputs, selection, read).await?, sum.clone());
+            self.scope.context.compute(move || total.add(subtotal.rollup)).await?;
+            reservation.lock().await.set(sum.bytes()).await.map_err(ServiceError::from)?;
+        }
+        self.add_slices(&ends, selection, sum, reservation).await
+    }
+
+    async fn add_slices(
+        self,
+        slices: &[MergedRollupSlice],
+        selection: &RollupSelection,
+        sum: &RollupSum,
+        reservation: &Mutex<MemoryReservation>,
+    ) -> Result<(), SliceReadError> {
         let reads = slices.iter().map(|slice| {
             let part = RollupSelection { minutes: slice.minutes.clone(), ..selection.clone() };
             async move {
@@ -87,7 +147,8 @@ impl RollupReader<'_> {
         for (key, error) in &failures {
             self.give_up(*key, error).await;
         }
-        Ok(failures.into_iter().map(|(key, _)| key).collect())
+        let keys = Vec::from_iter(failures.into_iter().map(|(key, _)| key));
+        if keys.is_empty() { Ok(()) } else { Err(SliceReadError::Unreadable(keys)) }
     }
 
     /// Deletes a merged rollup that cannot be read, if it is damaged.
@@ -139,9 +200,9 @@ impl RollupReader<'_> {
 
     /// The parts of the plan for which there is a merged rollup of exactly the snapshot's blocks.
     async fn current_slices(self, plan: &RollupPlan) -> Vec<MergedRollupSlice> {
-        let snapshot = self.scope.snapshot;
+        let QueryScope { context, snapshot, .. } = self.scope;
         let (selection, options) = (plan.selection(), plan.options());
-        let bytes_min = self.scope.context.config.merge_rollups_above.0;
+        let bytes_min = context.config.merge_rollups_above.0;
         if !has_dimensions(plan)
             || bytes_min == 0
             || !snapshot.has_block_bytes(time_range(&selection.minutes), bytes_min)
@@ -156,12 +217,7 @@ impl RollupReader<'_> {
         let periods = listing.keys().map(|key| key.period).filter(|period| {
             period.start < selection.minutes.end && selection.minutes.start < period.minutes().end
         });
-        let inputs = self.store.fingerprints.inputs(
-            snapshot,
-            periods,
-            options,
-            self.scope.context.horizon(),
-        );
+        let inputs = self.store.fingerprints.inputs(snapshot, periods, options, context.horizon());
         let current = inputs.iter().filter_map(|(period, inputs)| {
             let key = MergedRollupKey::new(&snapshot.tenant, *period, inputs.fingerprint);
             Some((key, *listing.get(&key)?))
@@ -203,16 +259,11 @@ impl RollupReader<'_> {
             ..RollupSelection::ALL
         });
         let probe = probe.with_options(plan.options().clone());
-        let mut heads =
-            self.scope.context.query_heads(self.scope.snapshot, &RollupLeafQuery(&probe)).await;
+        let QueryScope { context, snapshot, .. } = self.scope;
+        let mut heads = context.query_heads(snapshot, &RollupLeafQuery(&probe)).await;
         // Late log records may name failures, and are usage.
         if plan.counts_failures() || plan.counts_usage() {
-            heads.extend(
-                self.scope
-                    .context
-                    .query_heads(&self.scope.snapshot.logs(), &RollupLeafQuery(&probe))
-                    .await,
-            );
+            heads.extend(context.query_heads(&snapshot.logs(), &RollupLeafQuery(&probe)).await);
         }
         !heads.iter().all(|(_, head)| matches!(head, Ok(part) if part.inspected.spans == 0))
     }
