@@ -18,10 +18,6 @@ const SORT_WORK: usize = 10;
 const FORMAT_WORK: usize = 200;
 
 impl Grouping {
-    fn labels(&self, labels: &Labels) -> Labels {
-        labels.filter_names(|name| self.keeps(name))
-    }
-
     fn groups(
         &self,
         rows: Vec<SeriesRow>,

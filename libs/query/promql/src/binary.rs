@@ -4,10 +4,10 @@ use std::collections::HashMap;
 
 use crate::budget::QueryBudget;
 use crate::error::PromqlError;
-use crate::labels::{Labels, NAME};
+use crate::labels::Labels;
 use crate::math;
 use crate::plan::{
-    ArithmeticOperator, BinaryOperator, ComparisonOperator, GroupModifier, SetOperator,
+    ArithmeticOperator, BinaryOperator, ComparisonOperator, GroupModifier, Grouping, SetOperator,
     VectorMatching,
 };
 use crate::row::{PromqlValue, RowBuilder, SeriesRow, drop_metric_names, merge_duplicate_series};
@@ -19,7 +19,7 @@ type UniqueSeriesIndex = HashMap<Labels, Vec<Option<u32>>>;
 type SeriesPresence = HashMap<Labels, Vec<bool>>;
 
 /// Applies an operator to two values. `None` if a filter removes the value; otherwise a filter
-/// returns `filter_names`.
+/// returns `kept`.
 fn apply(operator: BinaryOperator, left: f64, right: f64, kept: f64) -> Option<f64> {
     match operator {
         BinaryOperator::Arithmetic(arithmetic) => Some(arithmetic.apply(left, right)),
@@ -101,12 +101,6 @@ fn map_values(rows: Vec<SeriesRow>, change: impl Fn(usize, f64) -> Option<f64>) 
 }
 
 impl VectorMatching {
-    /// The labels that series of both sides are matched by.
-    fn key(&self, labels: &Labels) -> Labels {
-        let named = |name: &str| self.labels.iter().any(|label| label == name);
-        labels.filter_names(|name| if self.on { named(name) } else { name != NAME && !named(name) })
-    }
-
     fn presence(
         &self,
         rows: &[SeriesRow],
@@ -115,7 +109,7 @@ impl VectorMatching {
         budget.allocate(table_bytes::<bool>(rows))?;
         let mut keys = SeriesPresence::new();
         for row in rows {
-            let present = keys.entry(self.key(&row.labels));
+            let present = keys.entry(self.key.labels(&row.labels));
             let present = present.or_insert_with(|| vec![false; row.values.len()]);
             present
                 .iter_mut()
@@ -140,7 +134,7 @@ impl VectorMatching {
         }
         let mut keys = UniqueSeriesIndex::new();
         for (index, row) in (0..).zip(rows) {
-            let only = keys.entry(self.key(&row.labels));
+            let only = keys.entry(self.key.labels(&row.labels));
             let only = only.or_insert_with(|| vec![None; row.values.len()]);
             for ((only, value), is_needed) in only.iter_mut().zip(&row.values).zip(&is_needed) {
                 if *is_needed && value.is_some() && only.replace(index).is_some() {
@@ -211,12 +205,10 @@ fn filter_by_presence(
     with_others: bool,
     matching: &VectorMatching,
 ) -> Vec<SeriesRow> {
-    let rows = rows.into_iter().map(|mut row| {
-        let others = others.get(&matching.key(&row.labels));
-        for (at, value) in row.values.iter_mut().enumerate() {
-            *value = value.filter(|_| others.is_some_and(|present| present[at]) == with_others);
-        }
-        row
+    let rows = rows.into_iter().map(|row| {
+        let others = others.get(&matching.key.labels(&row.labels));
+        let is_kept = |at: usize| others.is_some_and(|present| present[at]) == with_others;
+        row.filter_map(|at, value| is_kept(at).then_some(value))
     });
     rows.filter(SeriesRow::has_values).collect()
 }
@@ -239,7 +231,7 @@ fn join_vectors(
     budget.allocate(table_bytes::<bool>(&one))?;
     let mut matched = SeriesPresence::new();
     for row in many {
-        let key = matching.key(&row.labels);
+        let key = matching.key.labels(&row.labels);
         let Some(ones) = ones.get(&key) else { continue };
         let matched = matched.entry(key).or_insert_with(|| vec![false; row.values.len()]);
         // Reuse the labels for as long as the same series match.
@@ -284,10 +276,14 @@ fn result_labels(
         BinaryOperator::Filter(_) => many.clone(),
         _ => many.without_name(),
     };
-    let named = |name: &str| matching.labels.iter().any(|label| label == name);
     match &matching.group {
-        None if matching.on => labels.filter_names(named),
-        None => labels.filter_names(|name| !named(name)),
+        None => match &matching.key {
+            Grouping::By(_) => matching.key.labels(&labels),
+            // Unlike an aggregation, a filter keeps the name.
+            Grouping::Without(ignored) => {
+                labels.filter_names(|name| ignored.iter().all(|it| it != name))
+            }
+        },
         Some(GroupModifier { labels: added, .. }) => added
             .iter()
             .fold(labels, |labels, name| labels.with(name.clone().into(), one.get(name).into())),

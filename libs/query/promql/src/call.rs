@@ -21,29 +21,20 @@ use crate::relabel::RelabelRule;
 use crate::row::format_value;
 use crate::selector::{SeriesSelector, equality_labels};
 
-/// The arguments of a call by their types, which the parser has checked.
-#[derive(Default)]
-struct CallArguments {
-    /// The argument with the series: an instant vector, or a range.
-    series: Option<Expr>,
-    numbers: Vec<PlanNode>,
-    strings: Vec<String>,
-}
-
 impl PromqlCompiler {
     pub(crate) fn call(&mut self, call: Call, grid: EvalGrid) -> Result<PlanNode, PromqlError> {
         let name = call.func.name;
-        let mut arguments = CallArguments::default();
+        // The parser has checked the types. The series are an instant vector, or a range.
+        let (mut series, mut numbers, mut strings) = (None, Vec::new(), Vec::new());
         for argument in call.args.args {
             match strip_parentheses(*argument) {
-                Expr::StringLiteral(text) => arguments.strings.push(text.val),
+                Expr::StringLiteral(text) => strings.push(text.val),
                 number if number.value_type() == ValueType::Scalar => {
-                    arguments.numbers.push(self.node(number, grid)?);
+                    numbers.push(self.node(number, grid)?);
                 }
-                series => arguments.series = Some(series),
+                other => series = Some(other),
             }
         }
-        let CallArguments { series, numbers, strings } = arguments;
         match (series, RangeFunction::from_name(name)) {
             (Some(series), Some(function)) => self.range_function(function, series, numbers, grid),
             (Some(series), None) => self.vector_function(name, series, numbers, strings, grid),
@@ -86,12 +77,7 @@ impl PromqlCompiler {
     ) -> Result<PlanNode, PromqlError> {
         let (labels, times) = match &series {
             Expr::VectorSelector(selector) => {
-                let times = self.apply_time_modifiers(
-                    grid,
-                    selector.at.as_ref(),
-                    selector.offset.as_ref(),
-                )?;
-                (equality_labels(&selector.matchers), times)
+                (equality_labels(&selector.matchers), self.selector_times(selector, grid)?)
             }
             Expr::MatrixSelector(matrix) => (equality_labels(&matrix.vs.matchers), grid),
             _ => (Labels::default(), grid),
@@ -182,8 +168,7 @@ impl PromqlCompiler {
         {
             let selector = self.selector(&matrix.vs)?;
             let has_gauges = names_gauges(&selector);
-            let times =
-                self.apply_time_modifiers(grid, matrix.vs.at.as_ref(), matrix.vs.offset.as_ref())?;
+            let times = self.selector_times(&matrix.vs, grid)?;
             let exact = PlanNode::WithoutName(Box::new(self.select(selector, times, window)));
             if !has_gauges {
                 return Ok(exact);

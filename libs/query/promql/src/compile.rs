@@ -101,7 +101,11 @@ impl PromqlCompiler {
             Expr::Unary(inner) => self.node(*inner.expr, grid).map(|node| {
                 PlanNode::arithmetic(ArithmeticOperator::Multiply, PlanNode::Number(-1.0), node)
             }),
-            Expr::VectorSelector(selector) => self.instant_selector(&selector, grid),
+            Expr::VectorSelector(selector) => {
+                let times = self.selector_times(&selector, grid)?;
+                let selector = self.selector(&selector)?;
+                Ok(self.select(selector, times, CounterWindow::Total))
+            }
             Expr::Aggregate(aggregate) => self.aggregate(aggregate, grid),
             Expr::Binary(binary) => self.binary(binary, grid),
             Expr::Call(call) => self.call(call, grid),
@@ -120,17 +124,6 @@ impl PromqlCompiler {
         grid: EvalGrid,
     ) -> Result<Box<PlanNode>, PromqlError> {
         self.node(expr, grid).map(Box::new)
-    }
-
-    fn instant_selector(
-        &mut self,
-        selector: &VectorSelector,
-        grid: EvalGrid,
-    ) -> Result<PlanNode, PromqlError> {
-        let times =
-            self.apply_time_modifiers(grid, selector.at.as_ref(), selector.offset.as_ref())?;
-        let selector = self.selector(selector)?;
-        Ok(self.select(selector, times, CounterWindow::Total))
     }
 
     pub(crate) fn selector(
@@ -185,8 +178,16 @@ impl PromqlCompiler {
         self.add_selection(selection)
     }
 
+    pub(crate) fn selector_times(
+        &self,
+        selector: &VectorSelector,
+        grid: EvalGrid,
+    ) -> Result<EvalGrid, PromqlError> {
+        self.apply_time_modifiers(grid, selector.at.as_ref(), selector.offset.as_ref())
+    }
+
     /// The times at which series are read for the times of `grid`, given `@` and `offset`.
-    pub(crate) fn apply_time_modifiers(
+    fn apply_time_modifiers(
         &self,
         grid: EvalGrid,
         at: Option<&AtModifier>,
@@ -211,11 +212,7 @@ impl PromqlCompiler {
     ) -> Result<(PlanNode, RangeSamples), PromqlError> {
         match range {
             Expr::MatrixSelector(matrix) => {
-                let ends = self.apply_time_modifiers(
-                    grid,
-                    matrix.vs.at.as_ref(),
-                    matrix.vs.offset.as_ref(),
-                )?;
+                let ends = self.selector_times(&matrix.vs, grid)?;
                 let samples = samples(ends, millis(matrix.range)?, MINUTE_MILLIS)?;
                 let selector = self.selector(&matrix.vs)?;
                 Ok((self.select(selector, samples.grid, window), samples))
@@ -236,11 +233,7 @@ impl PromqlCompiler {
         grid: EvalGrid,
     ) -> Result<PlanNode, PromqlError> {
         let AggregateExpr { op, expr, param, modifier } = aggregate;
-        let grouping = match modifier {
-            None => Grouping::By(Vec::new()),
-            Some(LabelModifier::Include(labels)) => Grouping::By(labels.labels),
-            Some(LabelModifier::Exclude(labels)) => Grouping::Without(labels.labels),
-        };
+        let grouping = modifier.map_or(Grouping::By(Vec::new()), grouping);
         if let Grouping::By(labels) = &grouping {
             self.named_labels.extend(labels.iter().cloned());
         }
@@ -279,8 +272,10 @@ impl PromqlCompiler {
         let operator = operator(op, modifier.return_bool)?;
         let matching = Box::new(matching(modifier));
         let copied = matching.group.iter().flat_map(|group| &group.labels);
-        let compared = matching.labels.iter().filter(|_| matching.on);
-        self.named_labels.extend(copied.chain(compared).cloned());
+        self.named_labels.extend(copied.cloned());
+        if let Grouping::By(compared) = &matching.key {
+            self.named_labels.extend(compared.iter().cloned());
+        }
         let is_join = !matches!(operator, BinaryOperator::Set(_))
             && [&lhs, &rhs].iter().all(|side| side.value_type() == ValueType::Vector);
         if !is_join && matching.fill_left.or(matching.fill_right).is_some() {
@@ -335,12 +330,15 @@ fn operator(op: TokenType, truth: bool) -> Result<BinaryOperator, PromqlError> {
     })
 }
 
+fn grouping(modifier: LabelModifier) -> Grouping {
+    match modifier {
+        LabelModifier::Include(labels) => Grouping::By(labels.labels),
+        LabelModifier::Exclude(labels) => Grouping::Without(labels.labels),
+    }
+}
+
 fn matching(modifier: BinModifier) -> VectorMatching {
-    let (on, labels) = match modifier.matching {
-        None => (false, Vec::new()),
-        Some(LabelModifier::Include(labels)) => (true, labels.labels),
-        Some(LabelModifier::Exclude(labels)) => (false, labels.labels),
-    };
+    let key = modifier.matching.map(grouping).unwrap_or_default();
     let group = match modifier.card {
         VectorMatchCardinality::OneToOne | VectorMatchCardinality::ManyToMany => None,
         VectorMatchCardinality::ManyToOne(labels) => {
@@ -351,7 +349,7 @@ fn matching(modifier: BinModifier) -> VectorMatching {
         }
     };
     let (fill_left, fill_right) = (modifier.fill_values.lhs, modifier.fill_values.rhs);
-    VectorMatching { on, labels, group, fill_left, fill_right }
+    VectorMatching { key, group, fill_left, fill_right }
 }
 
 /// Removes parentheses around an expression.
@@ -384,8 +382,7 @@ pub(crate) fn millis(duration: Duration) -> Result<i64, PromqlError> {
 fn offset(offset: Option<&Offset>) -> Result<i64, PromqlError> {
     match offset {
         None => Ok(0),
-        Some(Offset::Pos(by)) if by.is_zero() => Ok(0),
-        Some(Offset::Neg(by)) if by.is_zero() => Ok(0),
+        Some(Offset::Pos(by) | Offset::Neg(by)) if by.is_zero() => Ok(0),
         Some(Offset::Pos(by)) => millis(*by),
         Some(Offset::Neg(by)) => millis(*by).map(|by| -by),
     }

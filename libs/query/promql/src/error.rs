@@ -1,7 +1,5 @@
 //! Why a query failed.
 
-use clew_model::ErrorKind;
-
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum PromqlError {
     /// The query is not valid PromQL.
@@ -34,10 +32,6 @@ pub enum PromqlError {
 }
 
 impl PromqlError {
-    pub const fn kind(&self) -> ErrorKind {
-        ErrorKind::Invalid
-    }
-
     /// Whether the error follows from the query's text alone, without reading data.
     pub const fn is_static_error(&self) -> bool {
         matches!(self, PromqlError::Syntax(_) | PromqlError::Unsupported(_))

@@ -8,24 +8,16 @@ use crate::grid::EvalGrid;
 use crate::histogram::HistogramGroups;
 use crate::labels::Labels;
 use crate::limits::check_values;
+use crate::loader::SeriesLoader;
 use crate::plan::{PlanNode, PlanRoot, PromqlPlan};
 use crate::row::{
     PromqlValue, RowBuilder, ScalarArguments, SeriesRow, drop_metric_names, merge_duplicate_series,
 };
 use crate::sort::{sort_by_labels, sort_by_value};
 
-/// Provides the series that a plan selects.
-pub(crate) trait SeriesSource {
-    fn select(
-        &self,
-        selection: usize,
-        budget: &mut QueryBudget,
-    ) -> Result<Vec<SeriesRow>, PromqlError>;
-}
-
 pub(crate) fn evaluate(
     plan: &PromqlPlan,
-    source: &dyn SeriesSource,
+    source: &SeriesLoader,
     values_max: usize,
     budget: &mut QueryBudget,
 ) -> Result<PromqlValue, PromqlError> {
@@ -50,7 +42,7 @@ pub(crate) fn evaluate(
 }
 
 struct Evaluator<'a> {
-    source: &'a dyn SeriesSource,
+    source: &'a SeriesLoader,
     values_max: usize,
     budget: &'a mut QueryBudget,
 }

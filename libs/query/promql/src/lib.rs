@@ -63,5 +63,5 @@ pub use self::plan::PromqlPlan;
 pub use self::queue_wait::QueueWaitSample;
 pub use self::rollup_selection::halve_selection;
 pub use self::row::{PromqlValue, SeriesRow, format_value};
-pub use self::schema::{DimensionLabel, MetricSchema, connection_name};
+pub use self::schema::{CODES, DimensionLabel, KINDS, MetricSchema, connection_name};
 pub use self::selector::{LabelMatcher, SeriesSelector};

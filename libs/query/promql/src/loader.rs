@@ -7,7 +7,7 @@ use clew_rollup::{Minute, Rollup, RollupSelection, RollupSeries, ServiceSet};
 
 use crate::budget::QueryBudget;
 use crate::error::PromqlError;
-use crate::eval::{self, SeriesSource};
+use crate::eval;
 use crate::limits::{LimitUsage, PromqlLimits};
 use crate::lost_detail::LostDetail;
 use crate::objective::SloObjective;
@@ -301,10 +301,9 @@ impl SeriesLoader {
         let values_max = self.usage.limits.values_max;
         budget.attempt(|budget| eval::evaluate(&self.plan, self, values_max, budget))
     }
-}
 
-impl SeriesSource for SeriesLoader {
-    fn select(
+    /// The series of one of the selections of the plan.
+    pub(crate) fn select(
         &self,
         selection: usize,
         budget: &mut QueryBudget,

@@ -119,36 +119,20 @@ const fn buckets(name: &'static str, layout: BucketLayout) -> MetricDefinition {
     MetricDefinition { name, counts: QuantityCounts::Buckets(layout), alias_of: None }
 }
 
-const fn alias(name: &'static str, counts: QuantityCounts, of: &'static str) -> MetricDefinition {
-    MetricDefinition { name, counts, alias_of: Some(of) }
-}
-
 const OPERATION: &[MetricDefinition] = &[
     one("traces_spanmetrics_calls_total", MetricQuantity::Count),
     one("traces_spanmetrics_size_total", MetricQuantity::Bytes),
     one("traces_spanmetrics_latency_sum", MetricQuantity::Seconds),
     one("traces_spanmetrics_latency_count", MetricQuantity::Count),
     buckets("traces_spanmetrics_latency_bucket", BucketLayout::Spans),
-    alias(
-        "traces_span_metrics_calls_total",
-        QuantityCounts::One(MetricQuantity::Count),
-        "traces_spanmetrics_calls_total",
-    ),
-    alias(
-        "traces_span_metrics_duration_milliseconds_sum",
-        QuantityCounts::One(MetricQuantity::Milliseconds),
-        "traces_spanmetrics_latency_sum",
-    ),
-    alias(
-        "traces_span_metrics_duration_milliseconds_count",
-        QuantityCounts::One(MetricQuantity::Count),
-        "traces_spanmetrics_latency_count",
-    ),
-    alias(
-        "traces_span_metrics_duration_milliseconds_bucket",
-        QuantityCounts::Buckets(BucketLayout::Connector),
-        "traces_spanmetrics_latency_bucket",
-    ),
+    one("traces_span_metrics_calls_total", MetricQuantity::Count)
+        .aliasing("traces_spanmetrics_calls_total"),
+    one("traces_span_metrics_duration_milliseconds_sum", MetricQuantity::Milliseconds)
+        .aliasing("traces_spanmetrics_latency_sum"),
+    one("traces_span_metrics_duration_milliseconds_count", MetricQuantity::Count)
+        .aliasing("traces_spanmetrics_latency_count"),
+    buckets("traces_span_metrics_duration_milliseconds_bucket", BucketLayout::Connector)
+        .aliasing("traces_spanmetrics_latency_bucket"),
 ];
 
 /// Metrics from the server side of calls.
@@ -158,11 +142,11 @@ const SERVED: &[MetricDefinition] = &[
     one("traces_service_graph_request_server_seconds_sum", MetricQuantity::Seconds),
     one("traces_service_graph_request_server_seconds_count", MetricQuantity::Count),
     buckets("traces_service_graph_request_server_seconds_bucket", BucketLayout::Calls),
-    alias(
-        "traces_service_graph_connection_info",
-        QuantityCounts::Presence,
-        "traces_service_graph_request_total",
-    ),
+    MetricDefinition {
+        name: "traces_service_graph_connection_info",
+        counts: QuantityCounts::Presence,
+        alias_of: Some("traces_service_graph_request_total"),
+    },
 ];
 
 /// Metrics from the client side of calls.
@@ -205,6 +189,10 @@ pub(crate) fn all_metrics() -> impl Iterator<Item = &'static MetricDefinition> {
 }
 
 impl MetricDefinition {
+    const fn aliasing(self, original: &'static str) -> MetricDefinition {
+        MetricDefinition { alias_of: Some(original), ..self }
+    }
+
     pub(crate) const fn is_gauge(&self) -> bool {
         matches!(self.counts, QuantityCounts::Presence)
     }

@@ -28,12 +28,6 @@ pub(crate) enum RangeFunction {
     TimeOfMax,
 }
 
-/// What a function computes one value from. Times are in seconds, relative to the end of the range.
-struct WindowSamples<'a> {
-    times: &'a [f64],
-    values: &'a mut [f64],
-}
-
 /// The range that is evaluated at one time.
 #[derive(Debug, Clone, PartialEq)]
 struct RangeWindow {
@@ -116,8 +110,7 @@ impl RangeFunction {
                     let present = all.filter(|(_, value)| value.is_some());
                     times.extend(present.map(|(time, _)| seconds_between(step.end, *time)));
                 }
-                let samples = WindowSamples { times: &times, values: &mut values };
-                result.push(self.apply(samples, step, seconds));
+                result.push(self.apply(&times, &mut values, step, seconds));
             }
             budget.release(row.bytes());
             results.push(SeriesRow { labels: row.labels, values: result });
@@ -151,9 +144,15 @@ impl RangeFunction {
         grid.times().zip(samples.ends.times()).enumerate().map(step).collect()
     }
 
-    /// `range` is in seconds. `None` if there are too few samples.
-    fn apply(self, samples: WindowSamples<'_>, step: &RangeWindow, range: f64) -> Option<f64> {
-        let WindowSamples { times, values } = samples;
+    /// `range` and `times` are in seconds, the latter relative to the end of the range.
+    /// `None` if there are too few samples.
+    fn apply(
+        self,
+        times: &[f64],
+        values: &mut [f64],
+        step: &RangeWindow,
+        range: f64,
+    ) -> Option<f64> {
         let last = values.len().checked_sub(1)?;
         let [first_parameter, second_parameter] = step.parameters;
         let pairs = || values.windows(2).map(|pair| (pair[0], pair[1]));

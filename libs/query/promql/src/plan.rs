@@ -176,7 +176,17 @@ pub(crate) enum Grouping {
     Without(Vec<String>),
 }
 
+impl Default for Grouping {
+    fn default() -> Grouping {
+        Grouping::Without(Vec::new())
+    }
+}
+
 impl Grouping {
+    pub(crate) fn labels(&self, labels: &Labels) -> Labels {
+        labels.filter_names(|name| self.keeps(name))
+    }
+
     pub(crate) fn keeps(&self, label: &str) -> bool {
         match self {
             Grouping::By(names) => names.iter().any(|name| name == label),
@@ -228,9 +238,8 @@ pub(crate) enum SetOperator {
 /// How series of both sides are matched.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub(crate) struct VectorMatching {
-    /// Whether to compare only these labels (`on`), or all others (`ignoring`).
-    pub(crate) on: bool,
-    pub(crate) labels: Vec<String>,
+    /// The labels that are compared: `on` is like `by`, and `ignoring` like `without`.
+    pub(crate) key: Grouping,
     pub(crate) group: Option<GroupModifier>,
     /// The value of a series that is missing on the left side.
     pub(crate) fill_left: Option<f64>,

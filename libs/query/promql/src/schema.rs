@@ -40,6 +40,19 @@ const CALL_LABELS: &[&str] = &[
     "connection_type",
 ];
 
+/// Kinds and status codes in the order of OTLP, each as a label value and in TraceQL.
+pub const KINDS: [(&str, &str); 6] = [
+    ("SPAN_KIND_UNSPECIFIED", "unspecified"),
+    ("SPAN_KIND_INTERNAL", "internal"),
+    ("SPAN_KIND_SERVER", "server"),
+    ("SPAN_KIND_CLIENT", "client"),
+    ("SPAN_KIND_PRODUCER", "producer"),
+    ("SPAN_KIND_CONSUMER", "consumer"),
+];
+
+pub const CODES: [(&str, &str); 3] =
+    [("STATUS_CODE_UNSET", "unset"), ("STATUS_CODE_OK", "ok"), ("STATUS_CODE_ERROR", "error")];
+
 /// The default buckets of the span metrics connector, which end at 15 seconds, and eight more.
 const CONNECTOR_MILLIS: [u64; 24] = [
     2, 4, 6, 8, 10, 50, 100, 200, 400, 800, 1_000, 1_400, 2_000, 5_000, 10_000, 15_000, 30_000,
@@ -131,8 +144,8 @@ impl MetricSchema {
                 let service_label = SERVICE_LABELS[usize::from(is_connector)];
                 add_service(service, [service_label, "service_namespace"]);
                 pairs.push((SPAN_NAME.into(), Arc::clone(name)));
-                pairs.push(("span_kind".into(), kind_name(*kind).into()));
-                pairs.push(("status_code".into(), status_name(*status).into()));
+                pairs.push(("span_kind".into(), enum_label(&KINDS, *kind)));
+                pairs.push(("status_code".into(), enum_label(&CODES, *status)));
                 detail.precision == NamePrecision::Overflow
             }
             RollupSeries::Call { client, server, connection, .. } => {
@@ -296,23 +309,9 @@ impl ExposedMetric {
     }
 }
 
-const fn kind_name(kind: u8) -> &'static str {
-    match kind {
-        1 => "SPAN_KIND_INTERNAL",
-        2 => "SPAN_KIND_SERVER",
-        3 => "SPAN_KIND_CLIENT",
-        4 => "SPAN_KIND_PRODUCER",
-        5 => "SPAN_KIND_CONSUMER",
-        _ => "SPAN_KIND_UNSPECIFIED",
-    }
-}
-
-const fn status_name(status: u8) -> &'static str {
-    match status {
-        1 => "STATUS_CODE_OK",
-        2 => "STATUS_CODE_ERROR",
-        _ => "STATUS_CODE_UNSET",
-    }
+/// The label value for the number of a kind or a status code. An unknown one counts as 0.
+fn enum_label(names: &[(&'static str, &str)], number: u8) -> Arc<str> {
+    names.get(usize::from(number)).unwrap_or(&names[0]).0.into()
 }
 
 /// Grafana takes a server for instrumented only if this is empty or `messaging_system`, so direct

@@ -4,29 +4,19 @@ use clew_promql::{
     EvalGrid, LabelListing, ListingKind, MetricSchema, PromqlError, PromqlLimits, PromqlPlan,
     PromqlValue, QueryBudget, SeriesLoader,
 };
-use clew_rollup::{Rollup, RollupSeries, ServiceIdentity};
+use clew_rollup::{Rollup, SeriesDetail};
 
-use crate::support;
+use crate::support::{self, CALLS, MINUTE, operation};
 
-const MINUTE: i64 = 60_000;
 const NOW: i64 = 10_000 * MINUTE;
 const LIMITS: PromqlLimits = PromqlLimits { series_max: 10_000, values_max: 10_000_000 };
-const CALLS: &str = "traces_spanmetrics_calls_total";
 
 /// Twenty operations with different traffic in the last ten minutes.
 fn rollup() -> Rollup {
     let mut rollup = Rollup::default();
-    for (minute, operation) in (9_990..10_000).flat_map(|minute| (1..=20).map(move |n| (minute, n)))
-    {
-        let service = ServiceIdentity::named("shop");
-        let series = RollupSeries::Operation {
-            service,
-            name: operation.to_string().into(),
-            kind: 2,
-            status: 0,
-            detail: Default::default(),
-        };
-        (0..operation).for_each(|_| rollup.stats_mut(minute, &series).count(1_000_000, false, 1));
+    for (minute, spans) in (9_990..10_000).flat_map(|minute| (1..=20).map(move |n| (minute, n))) {
+        let series = operation("shop", &spans.to_string(), 0, SeriesDetail::default());
+        (0..spans).for_each(|_| rollup.stats_mut(minute, &series).count(1_000_000, false, 1));
     }
     rollup
 }

@@ -7,27 +7,15 @@ use clew_promql::{
     QueueWaitSample, SeriesLoader,
 };
 use clew_rollup::{
-    CallSide, ConnectionType, Dimensions, NamePrecision, OVERFLOW_NAME, Rollup, RollupSeries,
-    SeriesDetail, ServiceIdentity,
+    ConnectionType, Dimensions, NamePrecision, OVERFLOW_NAME, Rollup, SeriesDetail, ServiceIdentity,
 };
 use clew_traceql::{AttributeScope, Static};
 
-use crate::support;
+use crate::support::{self, CALLS, MINUTE, call, operation};
 
-const MINUTE: i64 = 60_000;
 const SECOND: u64 = 1_000_000_000;
 const LIMITS: PromqlLimits = PromqlLimits { series_max: 50, values_max: 100_000 };
-const CALLS: &str = "traces_spanmetrics_calls_total";
 const WAITS: &str = "traces_service_graph_request_messaging_system_seconds";
-
-fn service(name: &str) -> ServiceIdentity {
-    ServiceIdentity::named(name)
-}
-
-fn operation(service_name: &str, name: &str, detail: SeriesDetail) -> RollupSeries {
-    let (service, name) = (service(service_name), name.into());
-    RollupSeries::Operation { service, name, kind: 2, status: 0, detail }
-}
 
 /// In each of the minutes 0 to 9, the services `s0` to `s29` have one span of 20 seconds for each of
 /// ten operations, half of them in production. `noisy` has a span whose name was dropped, and which
@@ -47,20 +35,14 @@ fn fleet() -> Rollup {
                 ..SeriesDetail::default()
             };
             let series =
-                operation(&format!("s{}", number / 10), &format!("op{}", number % 10), detail);
+                operation(&format!("s{}", number / 10), &format!("op{}", number % 10), 0, detail);
             rollup.stats_mut(minute, &series).count(20 * SECOND, false, 1);
         }
         let detail = SeriesDetail { precision: NamePrecision::Overflow, ..SeriesDetail::default() };
         rollup
-            .stats_mut(minute, &operation("noisy", OVERFLOW_NAME, detail))
+            .stats_mut(minute, &operation("noisy", OVERFLOW_NAME, 0, detail))
             .count(SECOND, false, 1);
-        let consumed = RollupSeries::Call {
-            client: service("mails"),
-            server: service("mailer"),
-            connection: ConnectionType::Messaging,
-            side: CallSide::Server,
-            detail: SeriesDetail::default(),
-        };
+        let consumed = call("mails", "mailer", ConnectionType::Messaging);
         (0..3).for_each(|_| rollup.stats_mut(minute, &consumed).count(SECOND, false, 0));
     }
     rollup
@@ -149,7 +131,8 @@ fn the_bounds_of_histograms_are_a_setting() {
 fn sampled_waits_stand_for_the_messages_near_them() {
     let mut sample = QueueWaitSample::default();
     for (minute, seconds) in [(1, 2), (9, 100)] {
-        sample.add([service("mails")], &service("mailer"), minute * MINUTE + 1, seconds * SECOND);
+        let [queue, consumer] = ["mails", "mailer"].map(ServiceIdentity::named);
+        sample.add([queue], &consumer, minute * MINUTE + 1, seconds * SECOND);
     }
     let estimate =
         |query: String| evaluate(&query, MetricSchema::default(), sample.clone()).unwrap();

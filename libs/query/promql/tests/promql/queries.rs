@@ -4,37 +4,11 @@ use clew_promql::{
     EvalGrid, LabelListing, ListingKind, MetricSchema, PromqlError, PromqlLimits, PromqlPlan,
     PromqlValue, QueryBudget, SeriesLoader, SeriesSelector,
 };
-use clew_rollup::{CallSide, ConnectionType, Rollup, RollupSeries, ServiceIdentity};
+use clew_rollup::{ConnectionType, Rollup, RollupSeries, SeriesDetail};
 
-use crate::support;
+use crate::support::{self, MINUTE};
 
-const MINUTE: i64 = 60_000;
 const LIMITS: PromqlLimits = PromqlLimits { series_max: 100, values_max: 100_000 };
-
-fn service(name: &str) -> ServiceIdentity {
-    ServiceIdentity::named(name)
-}
-
-fn operation(service_name: &str, name: &str, status: u8) -> RollupSeries {
-    RollupSeries::Operation {
-        service: service(service_name),
-        name: name.into(),
-        kind: 2,
-        status,
-        detail: Default::default(),
-    }
-}
-
-fn call(client: &str, server: &str) -> RollupSeries {
-    let (client, server) = (service(client), service(server));
-    RollupSeries::Call {
-        client,
-        server,
-        connection: ConnectionType::Direct,
-        side: CallSide::Server,
-        detail: Default::default(),
-    }
-}
 
 /// In minutes 0 to 59, the shop handles 60 requests to `GET /` and 6 to `GET /cart`, one of which
 /// fails. From minute 30 on, there is a second service.
@@ -45,12 +19,15 @@ fn shop() -> Rollup {
             rollup.stats_mut(minute, series).count(nanos, failed, 100);
         }
     };
+    let operation =
+        |service, name, status| support::operation(service, name, status, SeriesDetail::default());
+    let call = support::call("web", "shop", ConnectionType::Direct);
     for minute in 0..60 {
         count(minute, &operation("shop", "GET /", 0), 60, 50_000_000, false);
         count(minute, &operation("shop", "GET /cart", 0), 5, 3_000_000_000, false);
         count(minute, &operation("shop", "GET /cart", 2), 1, 3_000_000_000, true);
-        count(minute, &call("web", "shop"), 65, 150_000_000, false);
-        count(minute, &call("web", "shop"), 1, 150_000_000, true);
+        count(minute, &call, 65, 150_000_000, false);
+        count(minute, &call, 1, 150_000_000, true);
         if minute >= 30 {
             count(minute, &operation("stock", "GET /", 0), 30, 10_000_000, false);
         }
@@ -255,15 +232,15 @@ fn limits_are_enforced() {
     assert!(error.to_string().contains("more than 1000 values"), "{error}");
 }
 
+fn list(listed: ListingKind, selectors: &[&str], max: usize) -> LabelListing {
+    let selectors = selectors.iter().map(|text| SeriesSelector::parse(text).unwrap());
+    let mut listing = LabelListing::new(listed, selectors.collect(), MetricSchema::default(), max);
+    listing.add(&shop(), &mut QueryBudget::new(usize::MAX)).unwrap();
+    listing
+}
+
 #[test]
 fn series_are_listed() {
-    let list = |listed, selectors: &[&str], max| {
-        let selectors = selectors.iter().map(|text| SeriesSelector::parse(text).unwrap());
-        let mut listing =
-            LabelListing::new(listed, selectors.collect(), MetricSchema::default(), max);
-        listing.add(&shop(), &mut QueryBudget::new(usize::MAX)).unwrap();
-        listing
-    };
     let selectors = ["traces_spanmetrics_calls_total", "{client=\"web\", le=\"+Inf\"}"];
     let series = list(ListingKind::Series, &selectors, 100);
     assert_eq!((series.is_full(), series.into_series().count()), (false, 5));
@@ -328,13 +305,7 @@ fn aliases_match_only_selectors_that_name_them() {
         assert_eq!(instant_query(60, query), expected, "{query}");
     }
     let values = |label: &str| {
-        let mut listing = LabelListing::new(
-            ListingKind::Values(label.to_owned()),
-            Vec::new(),
-            MetricSchema::default(),
-            100,
-        );
-        listing.add(&shop(), &mut QueryBudget::new(usize::MAX)).unwrap();
+        let listing = list(ListingKind::Values(label.to_owned()), &[], 100);
         listing.texts().map(str::to_owned).collect::<Vec<_>>()
     };
     assert_eq!(values("service_name"), ["shop", "stock"]);
