@@ -403,6 +403,8 @@ impl FieldExpr {
         let mut flat = Vec::new();
         for term in terms {
             match term {
+                // The parser appends term by term, and copying the list each time would be quadratic.
+                FieldExpr::And(inner) if flat.is_empty() => flat = inner,
                 FieldExpr::And(inner) => flat.extend(inner),
                 other => flat.push(other),
             }
@@ -415,6 +417,7 @@ impl FieldExpr {
         let mut flat = Vec::new();
         for term in terms {
             match term {
+                FieldExpr::Or(inner) if flat.is_empty() => flat = inner,
                 FieldExpr::Or(inner) => flat.extend(inner),
                 other => flat.push(other),
             }

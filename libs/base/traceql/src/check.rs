@@ -150,23 +150,9 @@ pub(crate) fn always_present(field: &FieldRef) -> bool {
     }
 }
 
-/// Whether the value can differ between spans.
-fn uses_span(expr: &FieldExpr) -> bool {
-    match expr {
-        FieldExpr::Literal(_) => false,
-        FieldExpr::Field(_) | FieldExpr::Phrase(_) | FieldExpr::Wildcard(_) => true,
-        FieldExpr::Not(inner) | FieldExpr::Negate(inner) => uses_span(inner),
-        FieldExpr::Match { value, .. } => uses_span(value),
-        FieldExpr::Arithmetic { left, right, .. } | FieldExpr::Compare { left, right, .. } => {
-            uses_span(left) || uses_span(right)
-        }
-        FieldExpr::And(terms) | FieldExpr::Or(terms) => terms.iter().any(uses_span),
-    }
-}
-
 /// `by(expr)`
 pub(crate) fn check_group(expr: &FieldExpr) -> TypeCheckResult {
-    if uses_span(expr) {
+    if !expr.fields().is_empty() {
         return Ok(());
     }
     Err(format!("by() needs a field of the span, found {expr}"))
@@ -175,7 +161,7 @@ pub(crate) fn check_group(expr: &FieldExpr) -> TypeCheckResult {
 /// `avg(expr)` and the other aggregates.
 pub(crate) fn check_aggregate(expr: &FieldExpr) -> TypeCheckResult {
     expect_type("the operand of an aggregate", ValueType::Number, expr)?;
-    if uses_span(expr) {
+    if !expr.fields().is_empty() {
         return Ok(());
     }
     Err(format!("an aggregate needs a field of the span, found {expr}"))

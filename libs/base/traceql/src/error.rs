@@ -1,7 +1,5 @@
 //! Errors of parsing and evaluating a query.
 
-use clew_model::ErrorKind;
-
 /// A query that does not parse or does not type-check.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("parse error at line {line}, col {col}: {message}")]
@@ -22,11 +20,6 @@ impl ParseError {
         let line = before.bytes().filter(|byte| *byte == b'\n').count() + 1;
         let col = before.get(line_start..).map_or(0, |line| line.chars().count()) + 1;
         ParseError { line, col, message }
-    }
-
-    /// Always [`ErrorKind::Invalid`].
-    pub fn kind(&self) -> ErrorKind {
-        ErrorKind::Invalid
     }
 }
 
@@ -76,13 +69,6 @@ pub enum EvalError {
     /// One trace has more spansets than a response may hold.
     #[error("more than {limit} groups in one trace; group by a field with fewer values")]
     TooManySpansets { limit: usize },
-}
-
-impl EvalError {
-    /// Always [`ErrorKind::Invalid`]: the query has to change.
-    pub fn kind(&self) -> ErrorKind {
-        ErrorKind::Invalid
-    }
 }
 
 #[cfg(test)]

@@ -305,13 +305,9 @@ impl FieldRef {
             FieldRef::Attribute { parent: true, .. } | FieldRef::AnySpan(_) | FieldRef::Parent => {
                 smallvec![]
             }
-            FieldRef::Attribute { scope: Some(scope), name, .. } => {
-                smallvec![ScopedField::Attribute(*scope, Arc::clone(name))]
-            }
-            FieldRef::Attribute { scope: None, name, .. } => smallvec![
-                ScopedField::Attribute(AttributeScope::Span, Arc::clone(name)),
-                ScopedField::Attribute(AttributeScope::Resource, Arc::clone(name)),
-            ],
+            FieldRef::Attribute { scope, name, .. } => AttributeScope::expand(*scope)
+                .map(|scope| ScopedField::Attribute(scope, Arc::clone(name)))
+                .collect(),
             FieldRef::Intrinsic { intrinsic, .. } => smallvec![ScopedField::Intrinsic(*intrinsic)],
         }
     }

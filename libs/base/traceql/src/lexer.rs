@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use crate::error::ErrorAtOffset;
 use crate::field::{ANY_SPAN, WILDCARD, ends_name};
-use crate::lexer::number::NumberLiteral;
 use crate::plan::AttributeScope;
 
 mod number;
@@ -171,11 +170,7 @@ impl<'a> Lexer<'a> {
             let text = self.text.get(start..self.at).unwrap_or_default();
             return Err(ErrorAtOffset::new(start, format!("malformed number or duration: {text}")));
         }
-        Ok(match number {
-            NumberLiteral::Int(value) => Token::Int(value),
-            NumberLiteral::Float(value) => Token::Float(value),
-            NumberLiteral::Duration(nanos) => Token::Duration(nanos),
-        })
+        Ok(number)
     }
 
     fn lex_word(&mut self) -> Result<Token, ErrorAtOffset> {
@@ -364,8 +359,7 @@ impl<'a> Lexer<'a> {
 }
 
 fn push_char(bytes: &mut Vec<u8>, character: char) {
-    let mut buffer = [0; 4];
-    bytes.extend_from_slice(character.encode_utf8(&mut buffer).as_bytes());
+    bytes.extend_from_slice(character.encode_utf8(&mut [0; 4]).as_bytes());
 }
 
 impl Token {

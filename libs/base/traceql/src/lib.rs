@@ -50,6 +50,6 @@ pub use plan::{
     AnyFieldCondition, AttributeScope, FieldCondition, Intrinsic, Prefilter, ScopedField,
     ValuePredicate, prefilter,
 };
-pub use referenced::referenced_fields;
+pub use referenced::{QueryPart, referenced_fields};
 pub use tags::tag_filter;
 pub use value::{CompareOp, SpanKind, SpanStatus, Static, compare, compare_any};

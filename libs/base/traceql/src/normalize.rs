@@ -267,11 +267,8 @@ fn comparison(op: CompareOp, left: FieldExpr, right: FieldExpr) -> FieldExpr {
 }
 
 fn root_test() -> FieldExpr {
-    FieldExpr::Compare {
-        op: CompareOp::Lt,
-        left: Box::new(FieldExpr::Field(FieldRef::intrinsic(Intrinsic::NestedSetParent))),
-        right: Box::new(FieldExpr::Literal(Static::Int(0))),
-    }
+    let parent = FieldRef::intrinsic(Intrinsic::NestedSetParent);
+    FieldExpr::compare(parent, CompareOp::Lt, Static::Int(0))
 }
 
 /// Whether `nestedSetParent op literal` holds for just the roots, or for just the other spans. Roots

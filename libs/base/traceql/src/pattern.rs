@@ -128,8 +128,7 @@ impl<'a> Re2Translator<'a> {
     }
 
     fn push_literal(&mut self, character: char) {
-        let mut buffer = [0; 4];
-        self.out.push_str(&regex_syntax::escape(character.encode_utf8(&mut buffer)));
+        self.out.push_str(&regex_syntax::escape(character.encode_utf8(&mut [0; 4])));
     }
 
     /// After `(`: passes RE2's group openers, refuses look-around and unknown flags.
@@ -181,44 +180,37 @@ impl<'a> Re2Translator<'a> {
             return Err(PatternError::new(format!("repetition over {REPEAT_MAX}: {{{inside}}}")));
         }
         self.out.push('{');
-        self.copy(inside.chars().count() + 1);
+        self.out.extend(self.rest.by_ref().take(inside.chars().count() + 1));
         Ok(true)
     }
 
-    fn copy(&mut self, count: usize) {
-        self.out.extend(self.rest.by_ref().take(count));
+    /// Appends up to `count_max` digits to the number `code`. Also returns how many there were.
+    fn take_digits(&mut self, radix: u32, count_max: usize, mut code: u32) -> (u32, usize) {
+        let mut count = 0;
+        while count < count_max
+            && let Some(digit) = self.rest.peek().and_then(|c| c.to_digit(radix))
+        {
+            self.rest.next();
+            code = code * radix + digit;
+            count += 1;
+        }
+        (code, count)
     }
 
     /// After a backslash outside a class.
     fn translate_escape(&mut self) -> Result<(), PatternError> {
-        match self.rest.peek() {
-            Some('Q') => {
-                self.rest.next();
-                self.translate_quoted();
-                Ok(())
-            }
-            Some('A' | 'z') => {
-                self.out.push('\\');
-                self.copy(1);
-                Ok(())
-            }
-            Some('b' | 'B') => {
-                self.out.push_str("(?-u:\\");
-                self.copy(1);
-                self.out.push(')');
-                Ok(())
-            }
-            Some('E') => {
-                // A `\E` without a `\Q` is ignored.
-                self.rest.next();
-                Ok(())
-            }
-            _ => {
+        match self.rest.next_if(|next| matches!(next, 'Q' | 'A' | 'z' | 'b' | 'B' | 'E')) {
+            Some('Q') => self.translate_quoted(),
+            Some(anchor @ ('A' | 'z')) => self.out.extend(['\\', anchor]),
+            Some(boundary @ ('b' | 'B')) => self.out.push_str(&format!("(?-u:\\{boundary})")),
+            // A `\E` without a `\Q` is ignored.
+            Some(_) => {}
+            None => {
                 let atom = self.translate_escaped_atom()?;
                 self.push_atom(&atom);
-                Ok(())
             }
         }
+        Ok(())
     }
 
     /// After `\Q`: everything up to `\E` or the end stands for itself.
@@ -265,10 +257,9 @@ impl<'a> Re2Translator<'a> {
         }
     }
 
-    fn translate_property(&mut self, negated: bool) -> Result<RegexAtom, PatternError> {
+    fn translate_property(&mut self, mut negated: bool) -> Result<RegexAtom, PatternError> {
         let missing = || PatternError::new("a character property has no name");
         let first = self.rest.next().ok_or_else(missing)?;
-        let mut negated = negated;
         let mut name = String::new();
         if first == '{' {
             if self.rest.next_if_eq(&'^').is_some() {
@@ -292,16 +283,7 @@ impl<'a> Re2Translator<'a> {
 
     fn translate_hex(&mut self) -> Result<RegexAtom, PatternError> {
         let braced = self.rest.next_if_eq(&'{').is_some();
-        let mut code = 0u32;
-        let mut digits = 0;
-        while let Some(digit) = self.rest.peek().and_then(|c| c.to_digit(16)) {
-            if digits == if braced { 8 } else { 2 } {
-                break;
-            }
-            self.rest.next();
-            code = code << 4 | digit;
-            digits += 1;
-        }
+        let (code, digits) = self.take_digits(16, if braced { 8 } else { 2 }, 0);
         let closed = if braced { self.rest.next() == Some('}') } else { digits == 2 };
         match char::from_u32(code) {
             Some(character) if closed && digits > 0 => Ok(RegexAtom::Char(character)),
@@ -310,17 +292,8 @@ impl<'a> Re2Translator<'a> {
     }
 
     fn translate_octal(&mut self, first: char) -> Result<RegexAtom, PatternError> {
-        let mut code = first.to_digit(8).unwrap_or(0);
-        let mut digits = 1;
-        while let Some(digit) = self.rest.peek().and_then(|c| c.to_digit(8)) {
-            if digits == 3 {
-                break;
-            }
-            self.rest.next();
-            code = code << 3 | digit;
-            digits += 1;
-        }
-        if first != '0' && digits == 1 {
+        let (code, more) = self.take_digits(8, 2, first.to_digit(8).unwrap_or(0));
+        if first != '0' && more == 0 {
             return Err(PatternError::new(format!("back-references are not supported: \\{first}")));
         }
         char::from_u32(code)

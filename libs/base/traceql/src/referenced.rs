@@ -1,8 +1,8 @@
 //! Collects the fields that a query refers to. A search response shows them on every matched span.
 
 use crate::ast::{
-    Aggregate, FieldExpr, MetricsExpr, MetricsFunction, MetricsQuery, Pipeline, PipelineStage,
-    Query, QueryBody, ScalarExpr, SpansetExpr,
+    Aggregate, FieldExpr, MetricsFunction, Pipeline, PipelineStage, Query, QueryBody, ScalarExpr,
+    SpansetExpr,
 };
 use crate::field::{AttributeScope, FieldRef, Intrinsic, WILDCARD};
 
@@ -12,7 +12,37 @@ pub fn referenced_fields(query: &Query) -> Vec<FieldRef> {
     ReferencedFields::from_query(query).fields
 }
 
+/// A place in which a query names fields.
+#[derive(Debug, Clone, Copy)]
+pub enum QueryPart<'a> {
+    Filter(&'a FieldExpr),
+    /// The operand of `by()` or of an aggregate.
+    Value(&'a FieldExpr),
+    /// A field that is selected, measured, or that series are grouped by.
+    Field(&'a FieldRef),
+}
+
 impl Query {
+    /// Its parts, in the order of the text.
+    pub fn parts(&self) -> Vec<QueryPart<'_>> {
+        let mut parts = Vec::new();
+        match &self.body {
+            QueryBody::Search(pipeline) => add_pipeline(pipeline, &mut parts),
+            QueryBody::Metrics(expr) => {
+                for query in expr.queries() {
+                    add_pipeline(&query.pipeline, &mut parts);
+                    if let MetricsFunction::Compare { selection, .. } = &query.function {
+                        parts.push(QueryPart::Filter(selection));
+                    }
+                    parts.extend(
+                        query.function.field().into_iter().chain(&query.by).map(QueryPart::Field),
+                    );
+                }
+            }
+        }
+        parts
+    }
+
     /// The fields that it reads or shows, as [`FieldExpr::fields`] lists them.
     pub fn fields(&self) -> Vec<FieldRef> {
         ReferencedFields::from_query(self).with_phrase_fields()
@@ -57,9 +87,11 @@ struct ReferencedFields {
 impl ReferencedFields {
     fn from_query(query: &Query) -> ReferencedFields {
         let mut found = ReferencedFields::default();
-        match &query.body {
-            QueryBody::Search(pipeline) => found.visit_pipeline(pipeline),
-            QueryBody::Metrics(metrics) => found.visit_metrics(metrics),
+        for part in query.parts() {
+            match part {
+                QueryPart::Filter(expr) | QueryPart::Value(expr) => found.visit_expr(expr),
+                QueryPart::Field(field) => found.visit_field(field),
+            }
         }
         found
     }
@@ -103,85 +135,49 @@ impl ReferencedFields {
             }
         }
     }
+}
 
-    fn visit_pipeline(&mut self, pipeline: &Pipeline) {
-        for stage in &pipeline.stages {
-            match stage {
-                PipelineStage::Spanset(spanset) => self.visit_spanset(spanset),
-                PipelineStage::Scalar(filter) => {
-                    self.visit_scalar(&filter.left);
-                    self.visit_scalar(&filter.right);
-                }
-                PipelineStage::By(expr) => self.visit_expr(expr),
-                PipelineStage::Coalesce => {}
-                PipelineStage::Select(fields) => {
-                    fields.iter().for_each(|field| self.visit_field(field))
-                }
+fn add_pipeline<'a>(pipeline: &'a Pipeline, parts: &mut Vec<QueryPart<'a>>) {
+    for stage in &pipeline.stages {
+        match stage {
+            PipelineStage::Spanset(spansets) => add_spansets(spansets, parts),
+            PipelineStage::Scalar(filter) => {
+                add_scalar(&filter.left, parts);
+                add_scalar(&filter.right, parts);
             }
+            PipelineStage::By(expr) => parts.push(QueryPart::Value(expr)),
+            PipelineStage::Coalesce => {}
+            PipelineStage::Select(fields) => parts.extend(fields.iter().map(QueryPart::Field)),
         }
     }
+}
 
-    fn visit_spanset(&mut self, spanset: &SpansetExpr) {
-        match spanset {
-            SpansetExpr::Filter(filter) => self.visit_expr(filter),
-            SpansetExpr::Pipeline(pipeline) => self.visit_pipeline(pipeline),
-            SpansetExpr::Binary { left, right, .. } => {
-                self.visit_spanset(left);
-                self.visit_spanset(right);
-            }
+fn add_spansets<'a>(spansets: &'a SpansetExpr, parts: &mut Vec<QueryPart<'a>>) {
+    match spansets {
+        SpansetExpr::Filter(filter) => parts.push(QueryPart::Filter(filter)),
+        SpansetExpr::Pipeline(pipeline) => add_pipeline(pipeline, parts),
+        SpansetExpr::Binary { left, right, .. } => {
+            add_spansets(left, parts);
+            add_spansets(right, parts);
         }
     }
+}
 
-    fn visit_scalar(&mut self, scalar: &ScalarExpr) {
-        match scalar {
-            ScalarExpr::Literal(_) => {}
-            ScalarExpr::Aggregate(aggregate) => self.visit_aggregate(aggregate),
-            ScalarExpr::Pipeline(pipeline, aggregate) => {
-                self.visit_pipeline(pipeline);
-                self.visit_aggregate(aggregate);
-            }
-            ScalarExpr::Arithmetic { left, right, .. } => {
-                self.visit_scalar(left);
-                self.visit_scalar(right);
-            }
-        }
+fn add_scalar<'a>(scalar: &'a ScalarExpr, parts: &mut Vec<QueryPart<'a>>) {
+    use Aggregate::{Avg, Max, Min, Sum};
+    if let ScalarExpr::Pipeline(pipeline, _) = scalar {
+        add_pipeline(pipeline, parts);
     }
-
-    fn visit_aggregate(&mut self, aggregate: &Aggregate) {
-        match aggregate {
+    match scalar {
+        ScalarExpr::Literal(_) => {}
+        ScalarExpr::Aggregate(aggregate) | ScalarExpr::Pipeline(_, aggregate) => match aggregate {
             Aggregate::Count => {}
-            Aggregate::Avg(expr)
-            | Aggregate::Min(expr)
-            | Aggregate::Max(expr)
-            | Aggregate::Sum(expr) => self.visit_expr(expr),
+            Avg(expr) | Min(expr) | Max(expr) | Sum(expr) => parts.push(QueryPart::Value(expr)),
+        },
+        ScalarExpr::Arithmetic { left, right, .. } => {
+            add_scalar(left, parts);
+            add_scalar(right, parts);
         }
-    }
-
-    fn visit_metrics(&mut self, metrics: &MetricsExpr) {
-        match metrics {
-            MetricsExpr::Query(query) => self.visit_metrics_query(query),
-            MetricsExpr::Number(_) => {}
-            MetricsExpr::Arithmetic { left, right, .. } => {
-                self.visit_metrics(left);
-                self.visit_metrics(right);
-            }
-            MetricsExpr::Rank { input, .. }
-            | MetricsExpr::Threshold { input, .. }
-            | MetricsExpr::Count { input } => {
-                self.visit_metrics(input);
-            }
-        }
-    }
-
-    fn visit_metrics_query(&mut self, query: &MetricsQuery) {
-        self.visit_pipeline(&query.pipeline);
-        if let Some(field) = query.function.field() {
-            self.visit_field(field);
-        }
-        if let MetricsFunction::Compare { selection, .. } = &query.function {
-            self.visit_expr(selection);
-        }
-        query.by.iter().for_each(|field| self.visit_field(field));
     }
 }
 

@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 pub use self::reduction::{MetricsOperand, SeriesReducer};
 use crate::ast::{ArithmeticOp, MetricsExpr, MetricsQuery};
-use crate::value::{CompareOp, Static};
+use crate::value::Static;
 
 /// The label of a series that is not grouped: the name of its function.
 pub const NAME_LABEL: &str = "__name__";
@@ -96,12 +96,7 @@ impl Ord for LabelValue {
             (Static::Status(left), Static::Status(right)) => left.cmp(right),
             (Static::Kind(left), Static::Kind(right)) => left.cmp(right),
             (Static::Array(left), Static::Array(right)) => {
-                let pairs = left.iter().zip(right);
-                let differs = |(left, right): (&Static, &Static)| {
-                    Some(LabelValue(left.clone()).cmp(&LabelValue(right.clone())))
-                        .filter(|o| o.is_ne())
-                };
-                pairs.into_iter().find_map(differs).unwrap_or(left.len().cmp(&right.len()))
+                left.iter().cloned().map(LabelValue).cmp(right.iter().cloned().map(LabelValue))
             }
             _ => self.rank().cmp(&other.rank()),
         }
@@ -211,13 +206,13 @@ impl MetricsExpr {
             }
             MetricsExpr::Threshold { input, op, value } => {
                 let bound = literal_to_f64(value);
-                map_series(input.operand(results), |series| {
-                    for value in series.iter_mut().flat_map(|series| &mut series.values) {
-                        if !comparison_holds(*op, *value, bound) {
-                            *value = f64::NAN;
-                        }
-                    }
-                })
+                let passes = |value: f64| {
+                    value.partial_cmp(&bound).is_some_and(|order| op.holds(Some(order)))
+                };
+                map_values(
+                    input.operand(results),
+                    |value| if passes(value) { value } else { f64::NAN },
+                )
             }
         }
     }
@@ -246,20 +241,6 @@ pub(crate) fn literal_to_f64(value: &Static) -> f64 {
         Static::Float(value) => *value,
         Static::Duration(value) => *value as f64 / 1e9,
         _ => f64::NAN,
-    }
-}
-
-fn comparison_holds(op: CompareOp, left: f64, right: f64) -> bool {
-    match left.partial_cmp(&right) {
-        None => false,
-        Some(order) => match op {
-            CompareOp::Eq => order.is_eq(),
-            CompareOp::Ne => order.is_ne(),
-            CompareOp::Lt => order.is_lt(),
-            CompareOp::Le => order.is_le(),
-            CompareOp::Gt => order.is_gt(),
-            CompareOp::Ge => order.is_ge(),
-        },
     }
 }
 
@@ -306,25 +287,20 @@ pub(crate) fn calculate(op: ArithmeticOp, left: f64, right: f64) -> f64 {
 }
 
 fn apply_arithmetic(op: ArithmeticOp, left: SeriesOperand, right: SeriesOperand) -> SeriesOperand {
-    let (left, right) = match (left, right) {
-        (SeriesOperand::Number(left), SeriesOperand::Number(right)) => {
-            return SeriesOperand::Number(calculate(op, left, right));
-        }
-        (SeriesOperand::Series(left), SeriesOperand::Series(right)) => (left, right),
-        (SeriesOperand::Series(series), SeriesOperand::Number(number)) => {
-            return map_values(series, |value| calculate(op, value, number));
-        }
-        (SeriesOperand::Number(number), SeriesOperand::Series(series)) => {
-            return map_values(series, |value| calculate(op, number, value));
-        }
-    };
-    SeriesOperand::Series(join(op, left, right))
+    use SeriesOperand::{Number, Series};
+    match (left, right) {
+        (Series(left), Series(right)) => Series(join(op, left, right)),
+        (Number(left), Number(right)) => Number(calculate(op, left, right)),
+        (series, Number(number)) => map_values(series, |value| calculate(op, value, number)),
+        (Number(number), series) => map_values(series, |value| calculate(op, number, value)),
+    }
 }
 
-fn map_values(mut series: Vec<StepSeries>, change: impl Fn(f64) -> f64) -> SeriesOperand {
-    let values = series.iter_mut().flat_map(|series| &mut series.values);
-    values.for_each(|value| *value = change(*value));
-    SeriesOperand::Series(series)
+fn map_values(operand: SeriesOperand, change: impl Fn(f64) -> f64) -> SeriesOperand {
+    map_series(operand, |series| {
+        let values = series.iter_mut().flat_map(|series| &mut series.values);
+        values.for_each(|value| *value = change(*value));
+    })
 }
 
 /// The labels by which series are matched: all except the name, sorted.

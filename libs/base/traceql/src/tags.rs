@@ -1,9 +1,9 @@
 //! The filter of a tag lookup, read leniently: editors send it while the user still types.
 
 use crate::ast::{FieldExpr, Pipeline, PipelineStage, Query, QueryBody, SpansetExpr, SpansetOp};
+use crate::field::FieldRef;
 use crate::parser::{parse, parse_unfinished};
 use crate::plan::ScopedField;
-use crate::value::Static;
 
 /// The filter for a tag lookup; `None` for no restriction.
 ///
@@ -34,13 +34,9 @@ fn pipeline_filter(pipeline: &Pipeline) -> Option<FieldExpr> {
         }
     }
     // Each stage may refer to a different event or link, which a single filter cannot express.
-    let chooses = |filter: &FieldExpr| {
-        filter
-            .fields()
-            .iter()
-            .flat_map(|field| field.fields())
-            .any(|field: ScopedField| field.is_event() || field.is_link())
-    };
+    let is_chosen = |field: ScopedField| field.is_event() || field.is_link();
+    let chooses =
+        |filter: &FieldExpr| filter.fields().iter().flat_map(FieldRef::fields).any(is_chosen);
     let mut chosen = false;
     filters.retain(|filter| {
         let keep = !(chosen && chooses(filter));
@@ -70,7 +66,7 @@ pub(crate) fn drop_true_terms(filter: FieldExpr) -> FieldExpr {
         ),
         FieldExpr::Or(terms) => {
             let terms: Vec<FieldExpr> = terms.into_iter().map(drop_true_terms).collect();
-            if terms.contains(&FieldExpr::Literal(Static::Bool(true))) {
+            if terms.contains(&FieldExpr::TRUE) {
                 return FieldExpr::TRUE;
             }
             FieldExpr::or(terms)

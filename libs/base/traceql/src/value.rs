@@ -4,6 +4,7 @@ use std::cmp::Ordering;
 use std::fmt::{self, Display, Write};
 use std::sync::Arc;
 
+/// The discriminants are the numbers of OTLP.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum SpanStatus {
     /// `unset`
@@ -14,6 +15,7 @@ pub enum SpanStatus {
     Error,
 }
 
+/// The discriminants are the numbers of OTLP.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum SpanKind {
     /// `unspecified`
@@ -68,7 +70,7 @@ pub enum CompareOp {
 }
 
 impl SpanStatus {
-    /// Every status.
+    /// Every status, at the position of its number in OTLP.
     pub const ALL: [SpanStatus; 3] = [SpanStatus::Unset, SpanStatus::Ok, SpanStatus::Error];
 
     /// The word TraceQL uses.
@@ -86,7 +88,7 @@ impl SpanStatus {
 }
 
 impl SpanKind {
-    /// Every kind.
+    /// Every kind, at the position of its number in OTLP.
     pub const ALL: [SpanKind; 6] = [
         SpanKind::Unspecified,
         SpanKind::Internal,
@@ -147,7 +149,7 @@ impl CompareOp {
     }
 
     /// Whether operands in this order satisfy the operator; `None` is unordered (not a number).
-    const fn holds(self, order: Option<Ordering>) -> bool {
+    pub(crate) const fn holds(self, order: Option<Ordering>) -> bool {
         match (self, order) {
             (CompareOp::Ne, None) => true,
             (_, None) => false,
@@ -200,11 +202,7 @@ fn compare_elements(op: CompareOp, elements: &[Static], scalar: &Static) -> bool
     if op != CompareOp::Ne {
         return verdicts.any(|passes| passes);
     }
-    let mut comparable = false;
-    verdicts.all(|differs| {
-        comparable = true;
-        differs
-    }) && comparable
+    verdicts.next() == Some(true) && verdicts.all(|differs| differs)
 }
 
 /// A number whose value is compared across types.
@@ -252,6 +250,12 @@ fn order_int_float(int: i64, float: f64) -> Option<Ordering> {
 impl Static {
     pub fn string(text: &str) -> Static {
         Static::String(Arc::from(text))
+    }
+
+    /// A duration, cut off at the longest one that a value can hold.
+    #[inline]
+    pub fn duration(nanos: u64) -> Static {
+        Static::Duration(i64::try_from(nanos).unwrap_or(i64::MAX))
     }
 
     /// The name of this type in the Tempo API.
@@ -383,6 +387,8 @@ fn write_decimal(f: &mut fmt::Formatter<'_>, nanos: u64, size: u64, unit: &str) 
 mod tests {
     use proptest::prelude::*;
 
+    use super::CompareOp::{Eq, Gt, Lt, Ne};
+    use super::Static::{Duration, Float, Int, Status};
     use super::*;
 
     #[test]
@@ -390,19 +396,20 @@ mod tests {
         let big = (1i64 << 53) + 1;
         #[allow(clippy::cast_precision_loss, reason = "the rounding is the point")]
         let rounded = big as f64;
-        assert_eq!(compare(CompareOp::Eq, &Static::Int(500), &Static::Float(500.0)), Some(true));
-        assert_eq!(compare(CompareOp::Eq, &Static::Int(big), &Static::Float(rounded)), Some(false));
-        assert_eq!(compare(CompareOp::Gt, &Static::Int(big), &Static::Float(rounded)), Some(true));
-        assert_eq!(compare(CompareOp::Lt, &Static::Float(0.5), &Static::Int(1)), Some(true));
-        assert_eq!(compare(CompareOp::Lt, &Static::Float(-0.5), &Static::Int(0)), Some(true));
-        assert_eq!(compare(CompareOp::Eq, &Static::Float(-0.0), &Static::Int(0)), Some(true));
-        assert_eq!(compare(CompareOp::Eq, &Static::Duration(5), &Static::Int(5)), Some(true));
-        assert_eq!(
-            compare(CompareOp::Lt, &Static::Int(i64::MAX), &Static::Float(9.3e18)),
-            Some(true)
-        );
-        assert_eq!(compare(CompareOp::Ne, &Static::Float(f64::NAN), &Static::Int(1)), Some(true));
-        assert_eq!(compare(CompareOp::Eq, &Static::Float(f64::NAN), &Static::Int(1)), Some(false));
+        for (left, op, right, expected) in [
+            (Int(500), Eq, Float(500.0), true),
+            (Int(big), Eq, Float(rounded), false),
+            (Int(big), Gt, Float(rounded), true),
+            (Float(0.5), Lt, Int(1), true),
+            (Float(-0.5), Lt, Int(0), true),
+            (Float(-0.0), Eq, Int(0), true),
+            (Duration(5), Eq, Int(5), true),
+            (Int(i64::MAX), Lt, Float(9.3e18), true),
+            (Float(f64::NAN), Ne, Int(1), true),
+            (Float(f64::NAN), Eq, Int(1), false),
+        ] {
+            assert_eq!(compare(op, &left, &right), Some(expected), "{left} {op} {right}");
+        }
     }
 
     #[test]
@@ -412,14 +419,7 @@ mod tests {
             assert_eq!(compare(op, &Static::Nil, &Static::Nil), None);
         }
         assert_eq!(compare(CompareOp::Lt, &Static::Bool(false), &Static::Bool(true)), None);
-        assert_eq!(
-            compare(
-                CompareOp::Lt,
-                &Static::Status(SpanStatus::Ok),
-                &Static::Status(SpanStatus::Error)
-            ),
-            None
-        );
+        assert_eq!(compare(Lt, &Status(SpanStatus::Ok), &Status(SpanStatus::Error)), None);
     }
 
     #[test]

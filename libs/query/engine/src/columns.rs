@@ -17,10 +17,10 @@ use clew_model::wire::WireError;
 use clew_traceql::FieldRef;
 use clew_traceql::plan::{AttributeScope, Intrinsic, ScopedField};
 use clew_traceql::series::LabelValue;
-use clew_traceql::value::Static;
+use clew_traceql::value::{SpanKind, SpanStatus, Static};
 use hashbrown::HashMap;
 
-use crate::eval::trace_view::{kind_from_code, status_from_code, to_static};
+use crate::eval::trace_view::to_static;
 use crate::logs::JoinedLogs;
 use crate::select::RowIndex;
 
@@ -91,79 +91,64 @@ impl SelectedRows<'_> {
     ) -> Result<Option<DictionaryColumn>, BlockError> {
         let mut names = ValueInterner::default();
         let (codes, unknown) = match field {
-            FieldRef::Attribute { parent: false, scope: Some(AttributeScope::Resource), name } => {
-                (self.resource_codes(name, &mut names), RowSet::new())
-            }
-            FieldRef::Attribute {
-                parent: false,
-                scope: Some(scope @ (AttributeScope::Span | AttributeScope::Event)),
-                name,
-            } => {
-                let field = ScopedField::Attribute(*scope, name.clone());
-                let none = names.intern(&Static::Nil);
-                self.span_codes(&field, none, &mut names)?
-            }
-            FieldRef::Intrinsic { intrinsic: Intrinsic::EventName, .. } => {
-                let none = names.intern(&Static::Nil);
-                self.span_codes(&ScopedField::Intrinsic(Intrinsic::EventName), none, &mut names)?
-            }
-            // The attribute of the span or, if it has none, that of its resource.
-            FieldRef::Attribute { parent: false, scope: None, name } => {
-                let field = ScopedField::Attribute(AttributeScope::Span, name.clone());
-                let (mut codes, unknown) = self.span_codes(&field, u32::MAX, &mut names)?;
-                let resources = self.resource_codes(name, &mut names);
-                for (code, resource) in codes.iter_mut().zip(resources) {
-                    if *code == u32::MAX {
-                        *code = resource;
-                    }
-                }
-                (codes, unknown)
-            }
-            FieldRef::Intrinsic { intrinsic: Intrinsic::Status, .. } => {
-                let status = |code| Static::Status(status_from_code(code));
-                (enum_codes(self.columns.statuses(self.rows), 3, status, &mut names), RowSet::new())
-            }
-            FieldRef::Intrinsic { intrinsic: Intrinsic::Kind, .. } => {
-                let kind = |code| Static::Kind(kind_from_code(code));
-                (enum_codes(self.columns.kinds(self.rows), 6, kind, &mut names), RowSet::new())
-            }
-            FieldRef::Intrinsic {
-                intrinsic: intrinsic @ (Intrinsic::Name | Intrinsic::StatusMessage),
-                ..
-            } => {
-                let none = names.intern(&Static::string(""));
-                self.span_codes(&ScopedField::Intrinsic(*intrinsic), none, &mut names)?
-            }
-            FieldRef::Intrinsic { intrinsic: Intrinsic::Duration, .. } => {
-                (self.duration_codes(&mut names), RowSet::new())
-            }
-            FieldRef::Intrinsic {
-                intrinsic:
-                    intrinsic @ (Intrinsic::RootName
-                    | Intrinsic::RootService
-                    | Intrinsic::TraceDuration
-                    | Intrinsic::TraceId),
-                ..
-            } => (self.trace_codes(*intrinsic, &mut names)?, RowSet::new()),
-            FieldRef::Intrinsic { intrinsic: Intrinsic::InstrumentationName, .. } => {
-                self.scope_codes(&mut names, |scope| Static::string(scope.name))?
-            }
-            FieldRef::Intrinsic { intrinsic: Intrinsic::InstrumentationVersion, .. } => {
-                self.scope_codes(&mut names, |scope| Static::string(scope.version))?
-            }
-            FieldRef::Attribute {
-                parent: false,
-                scope: Some(AttributeScope::Instrumentation),
-                name,
-            } => self.scope_codes(&mut names, |scope| attribute_value(scope.attributes(), name))?,
-            FieldRef::Intrinsic { intrinsic, .. } => return Ok(self.structure_column(*intrinsic)),
+            FieldRef::Parent => return Ok(None),
+            FieldRef::AnySpan(name) => return self.any_span_column(name),
             FieldRef::Attribute { parent: true, scope, name } => {
                 return self.parent_column(&FieldRef::attribute(*scope, name));
             }
-            FieldRef::AnySpan(name) => return self.any_span_column(name),
-            FieldRef::Attribute { scope: Some(AttributeScope::Link), .. } | FieldRef::Parent => {
-                return Ok(None);
-            }
+            FieldRef::Attribute { scope, name, .. } => match *scope {
+                // The attribute of the span or, if it has none, that of its resource.
+                None => {
+                    let field = ScopedField::Attribute(AttributeScope::Span, name.clone());
+                    let (mut codes, unknown) = self.span_codes(&field, u32::MAX, &mut names)?;
+                    let resources = self.resource_codes(name, &mut names);
+                    for (code, resource) in codes.iter_mut().zip(resources) {
+                        if *code == u32::MAX {
+                            *code = resource;
+                        }
+                    }
+                    (codes, unknown)
+                }
+                Some(AttributeScope::Resource) => {
+                    (self.resource_codes(name, &mut names), RowSet::new())
+                }
+                Some(scope @ (AttributeScope::Span | AttributeScope::Event)) => {
+                    let none = names.intern(&Static::Nil);
+                    self.span_codes(&ScopedField::Attribute(scope, name.clone()), none, &mut names)?
+                }
+                Some(AttributeScope::Instrumentation) => {
+                    self.scope_codes(&mut names, |scope| attribute_value(scope.attributes(), name))?
+                }
+                Some(AttributeScope::Link) => return Ok(None),
+            },
+            &FieldRef::Intrinsic { intrinsic, .. } => match intrinsic {
+                Intrinsic::Name | Intrinsic::StatusMessage | Intrinsic::EventName => {
+                    let is_of_event = intrinsic == Intrinsic::EventName;
+                    let none =
+                        names.intern(&if is_of_event { Static::Nil } else { Static::string("") });
+                    self.span_codes(&ScopedField::Intrinsic(intrinsic), none, &mut names)?
+                }
+                Intrinsic::Status => {
+                    let statuses = SpanStatus::ALL.map(|of| names.intern(&Static::Status(of)));
+                    (enum_codes(self.columns.statuses(self.rows), &statuses), RowSet::new())
+                }
+                Intrinsic::Kind => {
+                    let kinds = SpanKind::ALL.map(|of| names.intern(&Static::Kind(of)));
+                    (enum_codes(self.columns.kinds(self.rows), &kinds), RowSet::new())
+                }
+                Intrinsic::Duration => (self.duration_codes(&mut names), RowSet::new()),
+                Intrinsic::RootName
+                | Intrinsic::RootService
+                | Intrinsic::TraceDuration
+                | Intrinsic::TraceId => (self.trace_codes(intrinsic, &mut names)?, RowSet::new()),
+                Intrinsic::InstrumentationName => {
+                    self.scope_codes(&mut names, |scope| Static::string(scope.name))?
+                }
+                Intrinsic::InstrumentationVersion => {
+                    self.scope_codes(&mut names, |scope| Static::string(scope.version))?
+                }
+                _ => return Ok(self.structure_column(intrinsic)),
+            },
         };
         Ok(Some(DictionaryColumn { codes, names, unknown }))
     }
@@ -231,10 +216,10 @@ impl SelectedRows<'_> {
     fn duration_codes(&self, names: &mut ValueInterner) -> Vec<u32> {
         let durations = self.columns.durations(self.rows);
         if self.index.is_missing_index_parts() {
-            return vec![names.push(duration(0)); durations.len()];
+            return vec![names.push(Static::duration(0)); durations.len()];
         }
         names.values.reserve(durations.len());
-        durations.into_iter().map(|nanos| names.push(duration(nanos))).collect()
+        durations.into_iter().map(|nanos| names.push(Static::duration(nanos))).collect()
     }
 
     /// The value of a field of each row's trace.
@@ -256,7 +241,7 @@ impl SelectedRows<'_> {
                 Intrinsic::RootService => {
                     root.map(|(_, service)| names.intern(&Static::string(service)))
                 }
-                Intrinsic::TraceDuration => Some(names.push(duration(nanos))),
+                Intrinsic::TraceDuration => Some(names.push(Static::duration(nanos))),
                 _ => self
                     .index
                     .candidate(trace)
@@ -377,10 +362,6 @@ fn set_or_grow<T: Copy>(list: &mut Vec<T>, position: u32, value: T, none: T) {
     list[position] = value;
 }
 
-fn duration(nanos: u64) -> Static {
-    Static::Duration(i64::try_from(nanos).unwrap_or(i64::MAX))
-}
-
 /// If a key is repeated, the first value counts. A damaged record has no values; the damage is
 /// reported when its spans are decoded.
 fn attribute_value<'a>(
@@ -394,13 +375,7 @@ fn attribute_value<'a>(
     }
 }
 
-/// Encodes a column of an OTLP enum with `count` variants.
-fn enum_codes(
-    column: Vec<u32>,
-    count: i32,
-    word: impl Fn(i32) -> Static,
-    names: &mut ValueInterner,
-) -> Vec<u32> {
-    let codes: Vec<u32> = (0..count).map(|number| names.intern(&word(number))).collect();
+/// Encodes a column of an OTLP enum, given the code of each of its numbers.
+fn enum_codes(column: Vec<u32>, codes: &[u32]) -> Vec<u32> {
     column.into_iter().map(|number| codes.get(number as usize).copied().unwrap_or(0)).collect()
 }

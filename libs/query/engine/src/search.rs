@@ -23,7 +23,7 @@ mod waves;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use clew_model::{Trace, TraceId};
+use clew_model::Trace;
 use clew_proto::query::v1::{FoundTrace, SearchResponse};
 
 use self::deadline::SearchDeadline;
@@ -117,7 +117,6 @@ impl QueryEngine {
 /// [`QueryError`] if the query cannot be evaluated on the data or a trace is damaged.
 pub fn search_traces(traces: &[Trace], plan: &SearchPlan) -> Result<SearchResponse, QueryError> {
     let mut ranked = RankedTraces::new();
-    let mut response = SearchResponse::default();
     let mut inspected = clew_proto::query::v1::Inspected::default();
     for trace in traces {
         inspected.traces += 1;
@@ -125,13 +124,17 @@ pub fn search_traces(traces: &[Trace], plan: &SearchPlan) -> Result<SearchRespon
         inspected.bytes += crate::engine::trace_bytes(trace);
         let found =
             evaluate_trace(trace, plan).map_err(|error| error.in_source(GATHERED_TRACES))?;
-        if let Some(found) = found {
-            insert_ranked(&mut ranked, trace.id, found, plan);
+        let Some(found) = found else { continue };
+        let rank = plan.page().order.rank(trace.id, &found);
+        if !plan.page().is_passed(rank) {
+            ranked.insert(rank, found);
+        }
+        if ranked.len() > plan.limit() {
+            ranked.pop_last();
         }
     }
-    response.traces = ranked.into_values().collect();
-    response.inspected = Some(inspected);
-    Ok(response)
+    let traces = ranked.into_values().collect();
+    Ok(SearchResponse { traces, inspected: Some(inspected), ..SearchResponse::default() })
 }
 
 /// The entries of the matching traces of one source.
@@ -142,20 +145,4 @@ pub(crate) fn evaluate_traces(
 ) -> Result<Vec<FoundTrace>, QueryError> {
     let evaluated = traces.iter().map(|trace| evaluate_trace(trace, plan).transpose());
     evaluated.flatten().collect::<Result<_, _>>().map_err(|error| error.in_source(source))
-}
-
-/// Inserts an entry, and keeps those that are on the page of the plan.
-pub(crate) fn insert_ranked(
-    ranked: &mut RankedTraces,
-    id: TraceId,
-    found: FoundTrace,
-    plan: &SearchPlan,
-) {
-    let rank = plan.page().order.rank(id, &found);
-    if !plan.page().is_passed(rank) {
-        ranked.insert(rank, found);
-    }
-    if ranked.len() > plan.limit() {
-        ranked.pop_last();
-    }
 }

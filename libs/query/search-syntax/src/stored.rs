@@ -43,7 +43,7 @@ impl AttributeNames {
 
     /// A sentence for each condition of a filter whose attribute no span has.
     pub fn suggest_keys(&self, filter: &FieldExpr) -> Vec<String> {
-        let unknown = terms(filter).iter().filter_map(|term| {
+        let unknown = filter.conjuncts().iter().filter_map(|term| {
             let mut fields = Vec::new();
             collect_required_fields(term, &mut fields)?;
             fields.first().copied().filter(|_| !fields.iter().any(|field| self.has_field(field)))
@@ -83,12 +83,12 @@ fn similarity(wanted: &str, known: &str) -> f64 {
 
 /// The service that all spans of a filter must have.
 pub fn required_service(filter: &FieldExpr) -> Option<&str> {
-    terms(filter).iter().find_map(|term| required_text(term, &[SERVICE_NAME]))
+    filter.conjuncts().iter().find_map(|term| required_text(term, &[SERVICE_NAME]))
 }
 
 /// The environment that all spans of a filter must have.
 pub fn required_environment(filter: &FieldExpr) -> Option<&str> {
-    terms(filter).iter().find_map(|term| required_text(term, &ENVIRONMENT_ATTRIBUTES[..]))
+    filter.conjuncts().iter().find_map(|term| required_text(term, &ENVIRONMENT_ATTRIBUTES[..]))
 }
 
 /// The text that the most likely reading of a term asks for in one of these attributes.
@@ -102,13 +102,6 @@ fn required_text<'a>(term: &'a FieldExpr, names: &[&str]) -> Option<&'a str> {
             _ => None,
         },
         _ => None,
-    }
-}
-
-fn terms(filter: &FieldExpr) -> &[FieldExpr] {
-    match filter {
-        FieldExpr::And(terms) => terms,
-        other => std::slice::from_ref(other),
     }
 }
 

@@ -110,72 +110,56 @@ fn int_to_float(value: i64) -> f64 {
 
 #[cfg(test)]
 mod tests {
+    use super::ArithmeticOp::{Add, Div, Mul, Pow, Rem};
+    use super::Static::{Duration, Float, Int, Nil};
     use super::*;
 
     fn int(op: ArithmeticOp, left: i64, right: i64) -> Static {
-        calculate(op, &Static::Int(left), &Static::Int(right)).unwrap()
+        calculate(op, &Int(left), &Int(right)).unwrap()
     }
 
     #[test]
     fn integers_stay_exact_and_saturate() {
-        assert_eq!(int(ArithmeticOp::Pow, 2, 3), Static::Int(8));
-        assert_eq!(int(ArithmeticOp::Pow, 2, -1), Static::Float(0.5));
-        assert_eq!(int(ArithmeticOp::Pow, 0, 0), Static::Int(1));
-        assert_eq!(int(ArithmeticOp::Pow, 0, -1), Static::Nil);
-        assert_eq!(int(ArithmeticOp::Pow, 3, 1000), Static::Int(i64::MAX));
-        assert_eq!(int(ArithmeticOp::Pow, -3, i64::MAX), Static::Int(i64::MIN));
-        assert_eq!(int(ArithmeticOp::Pow, -1, i64::MAX), Static::Int(-1));
-        assert_eq!(int(ArithmeticOp::Pow, -1, i64::MAX - 1), Static::Int(1));
-        assert_eq!(int(ArithmeticOp::Add, i64::MAX, 1), Static::Int(i64::MAX));
-        assert_eq!(int(ArithmeticOp::Div, 7, 2), Static::Int(3));
-        assert_eq!(int(ArithmeticOp::Div, i64::MIN, -1), Static::Int(i64::MAX));
-        assert_eq!(int(ArithmeticOp::Rem, i64::MIN, -1), Static::Int(0));
+        assert_eq!(int(Pow, 2, 3), Int(8));
+        assert_eq!(int(Pow, 2, -1), Float(0.5));
+        assert_eq!(int(Pow, 0, 0), Int(1));
+        assert_eq!(int(Pow, 0, -1), Nil);
+        assert_eq!(int(Pow, 3, 1000), Int(i64::MAX));
+        assert_eq!(int(Pow, -3, i64::MAX), Int(i64::MIN));
+        assert_eq!(int(Pow, -1, i64::MAX), Int(-1));
+        assert_eq!(int(Pow, -1, i64::MAX - 1), Int(1));
+        assert_eq!(int(Add, i64::MAX, 1), Int(i64::MAX));
+        assert_eq!(int(Div, 7, 2), Int(3));
+        assert_eq!(int(Div, i64::MIN, -1), Int(i64::MAX));
+        assert_eq!(int(Rem, i64::MIN, -1), Int(0));
     }
 
     #[test]
     fn division_by_zero() {
-        for op in [ArithmeticOp::Div, ArithmeticOp::Rem] {
-            assert_eq!(
-                calculate(op, &Static::Int(1), &Static::Int(0)),
-                Err(EvalError::DivisionByZero)
-            );
-            for zero in [Static::Float(0.0), Static::Int(0), Static::Duration(0)] {
-                assert_eq!(calculate(op, &Static::Float(1.0), &zero), Ok(Static::Nil));
+        for op in [Div, Rem] {
+            assert_eq!(calculate(op, &Int(1), &Int(0)), Err(EvalError::DivisionByZero));
+            for zero in [Float(0.0), Int(0), Duration(0)] {
+                assert_eq!(calculate(op, &Float(1.0), &zero), Ok(Nil));
             }
-            assert_eq!(calculate(op, &Static::Duration(1), &Static::Int(0)), Ok(Static::Nil));
+            assert_eq!(calculate(op, &Duration(1), &Int(0)), Ok(Nil));
         }
     }
 
     #[test]
     fn durations_keep_their_unit_except_in_ratios() {
-        let second = Static::Duration(1_000_000_000);
+        let second = Duration(1_000_000_000);
         let calculate = |op, left: &Static, right: &Static| calculate(op, left, right).unwrap();
-        assert_eq!(
-            calculate(ArithmeticOp::Mul, &second, &Static::Int(2)),
-            Static::Duration(2_000_000_000)
-        );
-        assert_eq!(
-            calculate(ArithmeticOp::Div, &Static::Duration(500_000_000), &second),
-            Static::Float(0.5)
-        );
-        assert_eq!(
-            calculate(ArithmeticOp::Add, &second, &Static::Float(0.5)),
-            Static::Float(1_000_000_000.5)
-        );
+        assert_eq!(calculate(Mul, &second, &Int(2)), Duration(2_000_000_000));
+        assert_eq!(calculate(Div, &Duration(500_000_000), &second), Float(0.5));
+        assert_eq!(calculate(Add, &second, &Float(0.5)), Float(1_000_000_000.5));
     }
 
     #[test]
     fn non_numbers_give_nil_and_arrays_are_errors() {
-        assert_eq!(
-            calculate(ArithmeticOp::Add, &Static::string("1"), &Static::Int(1)),
-            Ok(Static::Nil)
-        );
-        assert_eq!(calculate(ArithmeticOp::Add, &Static::Nil, &Static::Int(1)), Ok(Static::Nil));
-        assert_eq!(
-            calculate(ArithmeticOp::Add, &Static::Array(vec![]), &Static::Nil),
-            Err(EvalError::ArrayArithmetic)
-        );
-        assert_eq!(negate(&Static::Int(i64::MIN)), Ok(Static::Int(i64::MAX)));
-        assert_eq!(negate(&Static::Bool(true)), Ok(Static::Nil));
+        assert_eq!(calculate(Add, &Static::string("1"), &Int(1)), Ok(Nil));
+        assert_eq!(calculate(Add, &Nil, &Int(1)), Ok(Nil));
+        assert_eq!(calculate(Add, &Static::Array(vec![]), &Nil), Err(EvalError::ArrayArithmetic));
+        assert_eq!(negate(&Int(i64::MIN)), Ok(Int(i64::MAX)));
+        assert_eq!(negate(&Static::Bool(true)), Ok(Nil));
     }
 }

@@ -67,39 +67,30 @@ pub(crate) fn compile_value(expr: &FieldExpr) -> ValueExpr {
             ValueExpr::Literal(Static::Bool(value)) => ValueExpr::Literal(Static::Bool(!value)),
             other => ValueExpr::Not(Box::new(other)),
         },
-        FieldExpr::Negate(inner) => match compile_value(inner) {
-            ValueExpr::Literal(literal) => fold_constant(arithmetic::negate(&literal), || {
-                ValueExpr::Negate(Box::new(ValueExpr::Literal(literal.clone())))
-            }),
-            other => ValueExpr::Negate(Box::new(other)),
-        },
-        FieldExpr::Arithmetic { op, left, right } => {
-            match (compile_value(left), compile_value(right)) {
-                (ValueExpr::Literal(left), ValueExpr::Literal(right)) => {
-                    fold_constant(arithmetic::calculate(*op, &left, &right), || {
-                        ValueExpr::Arithmetic {
-                            op: *op,
-                            left: Box::new(ValueExpr::Literal(left.clone())),
-                            right: Box::new(ValueExpr::Literal(right.clone())),
-                        }
-                    })
-                }
-                (left, right) => {
-                    ValueExpr::Arithmetic { op: *op, left: Box::new(left), right: Box::new(right) }
-                }
+        // A constant expression that fails stays unfolded, so that evaluation reports the error.
+        FieldExpr::Negate(inner) => {
+            let inner = compile_value(inner);
+            if let ValueExpr::Literal(value) = &inner
+                && let Ok(folded) = arithmetic::negate(value)
+            {
+                return ValueExpr::Literal(folded);
             }
+            ValueExpr::Negate(Box::new(inner))
+        }
+        FieldExpr::Arithmetic { op, left, right } => {
+            let (left, right) = (compile_value(left), compile_value(right));
+            if let (ValueExpr::Literal(left), ValueExpr::Literal(right)) = (&left, &right)
+                && let Ok(folded) = arithmetic::calculate(*op, left, right)
+            {
+                return ValueExpr::Literal(folded);
+            }
+            ValueExpr::Arithmetic { op: *op, left: Box::new(left), right: Box::new(right) }
         }
         _ => match compile_predicate(expr) {
             Predicate::Const(value) => ValueExpr::Literal(Static::Bool(value)),
             other => ValueExpr::Bool(Box::new(other)),
         },
     }
-}
-
-/// The value of a constant expression. If it fails, the expression stays unfolded, so that
-/// evaluation reports the error.
-fn fold_constant<E>(result: Result<Static, E>, unfolded: impl FnOnce() -> ValueExpr) -> ValueExpr {
-    result.map_or_else(|_| unfolded(), ValueExpr::Literal)
 }
 
 fn compile_comparison(op: CompareOp, left: &FieldExpr, right: &FieldExpr) -> Predicate {
@@ -176,12 +167,9 @@ fn compile_junction(terms: &[FieldExpr], all: bool) -> Predicate {
             other => nodes.push(other),
         }
     }
-    match nodes.pop() {
-        None => Predicate::Const(all),
-        Some(only) if nodes.is_empty() => only,
-        Some(last) => {
-            nodes.push(last);
-            if all { Predicate::All(nodes) } else { Predicate::Any(nodes) }
-        }
+    match nodes.len() {
+        0 | 1 => nodes.pop().unwrap_or(Predicate::Const(all)),
+        _ if all => Predicate::All(nodes),
+        _ => Predicate::Any(nodes),
     }
 }

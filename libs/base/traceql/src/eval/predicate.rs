@@ -304,11 +304,8 @@ pub(super) fn matches_regex(negated: bool, regex: &Regex, value: &Static) -> boo
             if !negated {
                 return texts.any(|text| regex.is_match(text));
             }
-            let mut any_text = false;
-            texts.all(|text| {
-                any_text = true;
-                !regex.is_match(text)
-            }) && any_text
+            let mut texts = texts.peekable();
+            texts.peek().is_some() && !texts.any(|text| regex.is_match(text))
         }
         _ => false,
     }

@@ -1,16 +1,9 @@
 //! Scans number and duration literals, with exact integer arithmetic where possible.
 
-/// A number as written, without sign.
-#[derive(Debug, Clone, Copy, PartialEq)]
-pub(crate) enum NumberLiteral {
-    Int(u64),
-    Float(f64),
-    /// Nanoseconds.
-    Duration(u64),
-}
+use super::Token;
 
 /// Units in nanoseconds; of two that both fit, the longer comes first.
-const UNITS: [(&str, u64); 10] = [
+const UNITS: [(&str, u64); 11] = [
     ("ns", 1),
     ("us", 1_000),
     ("µs", 1_000),
@@ -21,11 +14,11 @@ const UNITS: [(&str, u64); 10] = [
     ("h", 3_600_000_000_000),
     ("d", 86_400_000_000_000),
     ("w", 604_800_000_000_000),
+    ("y", 365 * 86_400_000_000_000),
 ];
-const YEAR: u64 = 365 * 86_400_000_000_000;
 
 /// Reads a number or duration at the start of `text` and says how many bytes it took.
-pub(crate) fn scan(text: &str) -> Result<(NumberLiteral, usize), String> {
+pub(crate) fn scan(text: &str) -> Result<(Token, usize), String> {
     let decimal = Decimal::scan(text, 0);
     if unit(text, decimal.end).is_some() {
         return duration(text);
@@ -37,7 +30,7 @@ pub(crate) fn scan(text: &str) -> Result<(NumberLiteral, usize), String> {
         return float(text, decimal.end);
     }
     match decimal.whole.parse() {
-        Ok(value) => Ok((NumberLiteral::Int(value), decimal.end)),
+        Ok(value) => Ok((Token::Int(value), decimal.end)),
         Err(_) => Err(format!("integer is too large: {}", decimal.whole)),
     }
 }
@@ -76,24 +69,22 @@ fn exponent(text: &str, at: usize) -> Option<usize> {
     (!digits.is_empty()).then_some(end)
 }
 
-fn float(text: &str, end: usize) -> Result<(NumberLiteral, usize), String> {
+fn float(text: &str, end: usize) -> Result<(Token, usize), String> {
     let digits = text.get(..end).unwrap_or_default();
     match digits.parse::<f64>() {
-        Ok(value) if value.is_finite() => Ok((NumberLiteral::Float(value), end)),
+        Ok(value) if value.is_finite() => Ok((Token::Float(value), end)),
         _ => Err(format!("float is out of range: {digits}")),
     }
 }
 
 fn unit(text: &str, at: usize) -> Option<(u64, usize)> {
     let rest = text.get(at..)?;
-    let named = UNITS.iter().find(|(name, _)| rest.starts_with(name));
-    named
-        .map(|(name, nanos)| (*nanos, at + name.len()))
-        .or_else(|| rest.starts_with('y').then_some((YEAR, at + 1)))
+    let (name, nanos) = UNITS.iter().find(|(name, _)| rest.starts_with(name))?;
+    Some((*nanos, at + name.len()))
 }
 
 /// A sum of numbers with units; each is rounded down to nanoseconds.
-fn duration(text: &str) -> Result<(NumberLiteral, usize), String> {
+fn duration(text: &str) -> Result<(Token, usize), String> {
     let mut total = 0u64;
     let mut end = 0;
     loop {
@@ -108,7 +99,7 @@ fn duration(text: &str) -> Result<(NumberLiteral, usize), String> {
             format!("duration is too long: {}", text.get(..end).unwrap_or_default())
         })?;
     }
-    Ok((NumberLiteral::Duration(total), end))
+    Ok((Token::Duration(total), end))
 }
 
 fn to_nanos(decimal: &Decimal<'_>, nanos: u64) -> Option<u64> {
@@ -127,7 +118,7 @@ fn to_nanos(decimal: &Decimal<'_>, nanos: u64) -> Option<u64> {
 mod tests {
     use super::*;
 
-    fn scan_whole(text: &str) -> NumberLiteral {
+    fn scan_whole(text: &str) -> Token {
         let (number, length) = scan(text).unwrap();
         assert_eq!(length, text.len(), "{text}");
         number
@@ -135,34 +126,34 @@ mod tests {
 
     #[test]
     fn numbers() {
-        assert_eq!(scan_whole("0"), NumberLiteral::Int(0));
-        assert_eq!(scan_whole("18446744073709551615"), NumberLiteral::Int(u64::MAX));
-        assert_eq!(scan_whole("1."), NumberLiteral::Float(1.0));
-        assert_eq!(scan_whole(".5"), NumberLiteral::Float(0.5));
-        assert_eq!(scan_whole("1.5e3"), NumberLiteral::Float(1500.0));
-        assert_eq!(scan_whole("1e-7"), NumberLiteral::Float(1e-7));
-        assert_eq!(scan("1-2").unwrap(), (NumberLiteral::Int(1), 1));
-        assert_eq!(scan("1e").unwrap(), (NumberLiteral::Int(1), 1));
+        assert_eq!(scan_whole("0"), Token::Int(0));
+        assert_eq!(scan_whole("18446744073709551615"), Token::Int(u64::MAX));
+        assert_eq!(scan_whole("1."), Token::Float(1.0));
+        assert_eq!(scan_whole(".5"), Token::Float(0.5));
+        assert_eq!(scan_whole("1.5e3"), Token::Float(1500.0));
+        assert_eq!(scan_whole("1e-7"), Token::Float(1e-7));
+        assert_eq!(scan("1-2").unwrap(), (Token::Int(1), 1));
+        assert_eq!(scan("1e").unwrap(), (Token::Int(1), 1));
         assert!(scan("18446744073709551616").is_err());
         assert!(scan("1e999").is_err());
     }
 
     #[test]
     fn durations() {
-        assert_eq!(scan_whole("1ns"), NumberLiteral::Duration(1));
-        assert_eq!(scan_whole("1us"), NumberLiteral::Duration(1_000));
+        assert_eq!(scan_whole("1ns"), Token::Duration(1));
+        assert_eq!(scan_whole("1us"), Token::Duration(1_000));
         assert_eq!(scan_whole("1µs"), scan_whole("1us"));
         assert_eq!(scan_whole("1μs"), scan_whole("1us"));
-        assert_eq!(scan_whole("1ms"), NumberLiteral::Duration(1_000_000));
+        assert_eq!(scan_whole("1ms"), Token::Duration(1_000_000));
         assert_eq!(scan_whole("1m"), scan_whole("60s"));
-        assert_eq!(scan_whole("1h15m30.9s"), NumberLiteral::Duration(4_530_900_000_000));
+        assert_eq!(scan_whole("1h15m30.9s"), Token::Duration(4_530_900_000_000));
         assert_eq!(scan_whole("1.5h"), scan_whole("90m"));
         assert_eq!(scan_whole(".5s"), scan_whole("500ms"));
-        assert_eq!(scan_whole("123.456us"), NumberLiteral::Duration(123_456));
+        assert_eq!(scan_whole("123.456us"), Token::Duration(123_456));
         assert_eq!(scan_whole("1d"), scan_whole("24h"));
         assert_eq!(scan_whole("1w"), scan_whole("7d"));
         assert_eq!(scan_whole("1y"), scan_whole("365d"));
-        assert_eq!(scan_whole("0.3s"), NumberLiteral::Duration(300_000_000));
+        assert_eq!(scan_whole("0.3s"), Token::Duration(300_000_000));
         assert!(scan("99999999999y").is_err());
     }
 }

@@ -1,6 +1,6 @@
 //! Parses field expressions, which appear between braces.
 
-use super::{ParseMode, ParseResult, Parser, Precedence, TreeWithHeight, apply_sign, word_literal};
+use super::{ParseMode, ParseResult, Parser, Precedence, TreeWithHeight, word_literal};
 use crate::ast::{ArithmeticOp, FieldExpr};
 use crate::check;
 use crate::error::ErrorAtOffset;
@@ -83,25 +83,8 @@ impl Parser {
             if flat(&expr.tree) { expr.height - 1 } else { expr.height }
         };
         let height = under(&left).max(under(&right));
-        let tree = match (left.tree, right.tree) {
-            // Extended in place: rebuilding the list for every term would be quadratic.
-            (FieldExpr::And(mut terms), right) if all => {
-                match right {
-                    FieldExpr::And(inner) => terms.extend(inner),
-                    other => terms.push(other),
-                }
-                FieldExpr::And(terms)
-            }
-            (FieldExpr::Or(mut terms), right) if !all => {
-                match right {
-                    FieldExpr::Or(inner) => terms.extend(inner),
-                    other => terms.push(other),
-                }
-                FieldExpr::Or(terms)
-            }
-            (left, right) if all => FieldExpr::and([left, right]),
-            (left, right) => FieldExpr::or([left, right]),
-        };
+        let terms = [left.tree, right.tree];
+        let tree = if all { FieldExpr::and(terms) } else { FieldExpr::or(terms) };
         self.check_height(offset, tree, height)
     }
 
@@ -272,19 +255,19 @@ impl Parser {
             self.check(offset, || check::check_field(&field))?;
             return Ok(TreeWithHeight { tree: FieldExpr::Field(field), height: 1 });
         }
-        let value = match self.peek().clone() {
-            Token::Int(value) => Static::Int(apply_sign(value, false, offset)?),
-            Token::Duration(value) => Static::Duration(apply_sign(value, false, offset)?),
-            Token::Float(value) => Static::Float(value),
-            Token::String(text) => Static::String(text),
-            Token::Word(word) => match word_literal(&word) {
-                Some(value) => value,
-                None => return Err(self.unknown_identifier_error(&word)),
-            },
-            _ => return Err(self.unexpected("a field, a constant or `(`")),
-        };
-        self.advance();
-        Ok(TreeWithHeight { tree: FieldExpr::Literal(value), height: 1 })
+        match self.peek() {
+            Token::Word(word) if word_literal(word).is_none() => {
+                Err(self.unknown_identifier_error(word))
+            }
+            Token::Int(_)
+            | Token::Duration(_)
+            | Token::Float(_)
+            | Token::String(_)
+            | Token::Word(_) => {
+                Ok(TreeWithHeight { tree: FieldExpr::Literal(self.parse_literal()?), height: 1 })
+            }
+            _ => Err(self.unexpected("a field, a constant or `(`")),
+        }
     }
 
     /// `(expr)` as the argument of a function. `hint` is for those who write more.

@@ -9,7 +9,7 @@ use crate::ast::{
 use crate::check;
 use crate::error::ErrorAtOffset;
 use crate::lexer::Token;
-use crate::value::{CompareOp, Static};
+use crate::value::CompareOp;
 
 /// The result of parsing a part of a pipeline.
 pub(super) enum PipelineNode {
@@ -267,36 +267,18 @@ impl Parser {
     }
 
     fn parse_operand(&mut self) -> ParseResult<PipelineNodeWithHeight> {
-        let offset = self.offset();
-        match self.peek_symbol() {
-            Some("{") => {
-                let filter = self.parse_braced_filter()?;
-                // The filter's own depth is bounded where it is read.
-                return Ok(TreeWithHeight {
-                    tree: PipelineNode::Spanset(SpansetExpr::Filter(filter)),
-                    height: 1,
-                });
+        let tree = match self.peek() {
+            Token::Symbol("(") => return self.parse_parenthesized(),
+            // The filter's own depth is bounded where it is read.
+            Token::Symbol("{") => {
+                PipelineNode::Spanset(SpansetExpr::Filter(self.parse_braced_filter()?))
             }
-            Some("(") => return self.parse_parenthesized(),
-            _ => {}
-        }
-        if let Some(aggregate) = self.parse_aggregate()? {
-            let tree = PipelineNode::Scalar(ScalarExpr::Aggregate(aggregate));
-            return Ok(TreeWithHeight { tree, height: 1 });
-        }
-        let known = matches!(self.peek(), Token::Int(_) | Token::Float(_) | Token::Duration(_));
-        if !known && self.peek_symbol() != Some("-") {
-            return Err(self.unexpected("`{`, `(`, a number or a function"));
-        }
-        match self.parse_literal()? {
-            value @ (Static::Int(_) | Static::Float(_) | Static::Duration(_)) => {
-                Ok(TreeWithHeight {
-                    tree: PipelineNode::Scalar(ScalarExpr::Literal(value)),
-                    height: 1,
-                })
+            Token::Int(_) | Token::Float(_) | Token::Duration(_) | Token::Symbol("-") => {
+                PipelineNode::Scalar(ScalarExpr::Literal(self.parse_literal()?))
             }
-            _ => Err(ErrorAtOffset::new(offset, "expected a number")),
-        }
+            _ => PipelineNode::Scalar(ScalarExpr::Aggregate(self.parse_aggregate()?)),
+        };
+        Ok(TreeWithHeight { tree, height: 1 })
     }
 
     fn parse_parenthesized(&mut self) -> ParseResult<PipelineNodeWithHeight> {
@@ -318,42 +300,35 @@ impl Parser {
         Ok(TreeWithHeight { tree, height })
     }
 
-    fn parse_aggregate(&mut self) -> ParseResult<Option<Aggregate>> {
+    fn parse_aggregate(&mut self) -> ParseResult<Aggregate> {
         let wrap: fn(FieldExpr) -> Aggregate = match self.peek_word() {
             Some("count") => {
                 self.advance();
                 self.expect_no_arguments()?;
-                return Ok(Some(Aggregate::Count));
+                return Ok(Aggregate::Count);
             }
             Some("avg") => Aggregate::Avg,
             Some("min") => Aggregate::Min,
             Some("max") => Aggregate::Max,
             Some("sum") => Aggregate::Sum,
-            _ => return Ok(None),
+            _ => return Err(self.unexpected("`{`, `(`, a number or a function")),
         };
         let offset = self.offset();
         self.advance();
         let expr =
             self.parse_argument("an aggregate takes one expression, as in `max(.a + .b)`")?;
         self.check(offset, || check::check_aggregate(&expr))?;
-        Ok(Some(wrap(expr)))
+        Ok(wrap(expr))
     }
 }
 
 /// A single spanset or scalar filter stays as it is. Anything else becomes a pipeline.
-fn pipeline_node(mut stages: Vec<PipelineStage>) -> PipelineNode {
-    match stages.pop() {
-        Some(PipelineStage::Spanset(spanset)) if stages.is_empty() => {
-            PipelineNode::Spanset(spanset)
-        }
-        Some(PipelineStage::Scalar(filter)) if stages.is_empty() => {
-            PipelineNode::ScalarFilter(filter)
-        }
-        Some(last) => {
-            stages.push(last);
-            PipelineNode::Search(Pipeline { stages })
-        }
-        None => PipelineNode::Search(Pipeline { stages }),
+fn pipeline_node(stages: Vec<PipelineStage>) -> PipelineNode {
+    match <[_; 1]>::try_from(stages) {
+        Ok([PipelineStage::Spanset(spanset)]) => PipelineNode::Spanset(spanset),
+        Ok([PipelineStage::Scalar(filter)]) => PipelineNode::ScalarFilter(filter),
+        Ok([stage]) => PipelineNode::Search(Pipeline { stages: vec![stage] }),
+        Err(stages) => PipelineNode::Search(Pipeline { stages }),
     }
 }
 

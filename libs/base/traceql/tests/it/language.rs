@@ -2,12 +2,18 @@
 //! filters find on a few known spans. One line per statement of the specification.
 
 use clew_traceql::eval::Highlighter;
+use clew_traceql::plan::CONDITIONS_MAX;
 use clew_traceql::{
     AnyFieldCondition, EvalError, Intrinsic, PATTERNS_MAX, Prefilter, QUERY_BYTES_MAX, SpanFilter,
-    SpanKind, SpanStatus, Static, parse, parse_field, prefilter,
+    SpanKind, SpanStatus, Static, parse, parse_field,
 };
 
 use crate::laws::span::{Attributes, EventOrLink, Span};
+
+fn compile(filter: &str) -> SpanFilter {
+    let query = parse(filter).unwrap_or_else(|error| panic!("{filter}: {error}"));
+    SpanFilter::new(query.as_filter().unwrap())
+}
 
 #[test]
 fn these_queries_are_accepted() {
@@ -77,13 +83,9 @@ fn long_chains_of_spansets_parse_and_print() {
 #[test]
 fn long_operator_chains_do_not_count_as_nesting() {
     let any = vec![".a = 1"; 9000].join(" || ");
-    let filter = SpanFilter::new(parse(&format!("{{ {any} }}")).unwrap().as_filter().unwrap());
-    assert!(matches!(filter.prefilter(), Prefilter::All));
+    assert!(compile(&format!("{{ {any} }}")).prefilter().is_all());
     let all = vec!["span.a = 1"; 9000].join(" && ");
-    let query = parse(&format!("{{ {all} }}")).unwrap();
-    assert!(
-        prefilter(query.as_filter().unwrap()).conditions() <= clew_traceql::plan::CONDITIONS_MAX
-    );
+    assert!(compile(&format!("{{ {all} }}")).prefilter().conditions() <= CONDITIONS_MAX);
 }
 
 #[test]
@@ -91,7 +93,6 @@ fn errors_say_where() {
     let error = parse("{ .a = 1 &&\n  .b == 2 }").unwrap_err();
     assert_eq!((error.line, error.col), (2, 7));
     assert!(error.to_string().starts_with("parse error at line 2, col 7: "));
-    assert_eq!(error.kind(), clew_model::ErrorKind::Invalid);
 }
 
 #[test]
@@ -160,8 +161,7 @@ fn sample_span() -> Span {
 }
 
 fn matches(filter: &str, span: &Span) -> Result<bool, EvalError> {
-    let query = parse(filter).unwrap_or_else(|error| panic!("{filter}: {error}"));
-    SpanFilter::new(query.as_filter().unwrap()).matches(span)
+    compile(filter).matches(span)
 }
 
 #[test]
@@ -240,8 +240,7 @@ fn some_filters_cannot_be_evaluated() {
         ("{ .ints + 1 = 2 }", EvalError::ArrayArithmetic),
         ("{ -.ints = 2 }", EvalError::ArrayArithmetic),
     ] {
-        assert_eq!(matches(filter, &span), Err(error.clone()), "{filter}");
-        assert_eq!(error.kind(), clew_model::ErrorKind::Invalid);
+        assert_eq!(matches(filter, &span), Err(error), "{filter}");
     }
     assert_eq!(matches("{ .zero != 0 && .int / .zero = 1 }", &span), Ok(false));
 }
@@ -281,14 +280,12 @@ fn constant_filters_are_folded() {
         "{ 1 + 1 = 3 || false }",
         "{ .a = 1.0 / 0 }",
     ] {
-        let query = parse(text).unwrap();
-        let filter = SpanFilter::new(query.as_filter().unwrap());
+        let filter = compile(text);
         assert!(filter.is_never(), "{text}");
         assert!(filter.prefilter().is_none(), "{text}");
     }
     for text in ["{}", "{ true }", "{ 1 < 1h }", "{ .a || 2 ^ 3 = 8 }", "{ !false }"] {
-        let query = parse(text).unwrap();
-        let filter = SpanFilter::new(query.as_filter().unwrap());
+        let filter = compile(text);
         assert!(filter.is_always(), "{text}");
         assert!(filter.prefilter().is_all(), "{text}");
     }
@@ -325,8 +322,7 @@ fn prefilters_use_what_an_index_knows() {
         ("{ span.a > 9007199254740993 }", "span.a in [9007199254740992, inf)"),
         ("{ span.a >= \"m\" }", "span.a in [\"m\", inf)"),
     ] {
-        let query = parse(text).unwrap();
-        assert_eq!(format_prefilter(&prefilter(query.as_filter().unwrap())), expected, "{text}");
+        assert_eq!(format_prefilter(&compile(text).prefilter()), expected, "{text}");
     }
 }
 

@@ -41,9 +41,10 @@ pub(crate) struct CompiledPipeline {
     values: Vec<SpanExpression>,
     /// What a trace must have to match, as far as an index can check it.
     condition: TraceCondition,
-    fragment: FragmentCondition,
+    /// What some fragment of a split trace must have.
+    pub(crate) fragment: FragmentCondition,
     /// The fields of `values`, unless each of them is just the duration.
-    value_fields: Vec<FieldRef>,
+    pub(crate) value_fields: Vec<FieldRef>,
     /// Whether the result depends on relations between spans.
     is_structural: bool,
     /// Whether a trace may have several spansets.
@@ -186,11 +187,6 @@ impl CompiledPipeline {
         &self.condition
     }
 
-    /// What some fragment of a split trace must have.
-    pub(crate) const fn fragment_condition(&self) -> &FragmentCondition {
-        &self.fragment
-    }
-
     /// Whether it returns the spans that pass its only filter.
     pub(crate) fn is_single_filter(&self) -> bool {
         matches!(*self.stages, [CompiledStage::Spansets(SpansetPlan::Filter(_))])
@@ -199,11 +195,6 @@ impl CompiledPipeline {
     /// Whether a trace may have several spansets.
     pub(crate) const fn has_groups(&self) -> bool {
         self.has_groups
-    }
-
-    /// The fields of groups and aggregates. Empty if they are all just the duration.
-    pub(crate) fn value_fields(&self) -> &[FieldRef] {
-        &self.value_fields
     }
 
     /// Whether it needs the parents or the durations of spans.

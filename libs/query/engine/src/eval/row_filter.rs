@@ -179,7 +179,7 @@ fn has_no_column(field: &FieldRef) -> bool {
 /// lookup is exact.
 fn is_exact_prefilter(condition: &Prefilter, filter: &FieldExpr) -> bool {
     // The planner may drop conditions if there are too many, in which case the counts differ.
-    count_tests(filter).is_some_and(|tests| tests > 0 && tests == count_lookups(condition))
+    count_tests(filter).is_some_and(|tests| tests > 0 && tests == condition.conditions())
 }
 
 /// Number of tests in the filter, or `None` if an index cannot decide one of them.
@@ -239,12 +239,4 @@ fn count_field_lookups(field: &FieldRef) -> Option<usize> {
 /// The same for a wildcard, which is one lookup even if it has no scope.
 fn count_wildcard_lookups(scope: Option<AttributeScope>) -> Option<usize> {
     (!matches!(scope, Some(AttributeScope::Event | AttributeScope::Link))).then_some(1)
-}
-
-fn count_lookups(condition: &Prefilter) -> usize {
-    match condition {
-        Prefilter::All | Prefilter::None => 0,
-        Prefilter::Condition(_) | Prefilter::AnyField(_) => 1,
-        Prefilter::And(parts) | Prefilter::Or(parts) => parts.iter().map(count_lookups).sum(),
-    }
 }

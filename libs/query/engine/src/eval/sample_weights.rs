@@ -12,9 +12,9 @@ use clew_model::otlp::{
 use clew_model::semconv::ResourceAttributes;
 use clew_traceql::eval::SpanValues;
 use clew_traceql::plan::{AttributeScope, ScopedField};
-use clew_traceql::value::Static;
 
 use super::trace_view::{SpanRef, TraceView, span_values};
+use crate::columns::as_f64;
 
 /// Where the sample weight of a span is read from.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -53,7 +53,7 @@ impl SampleWeightSource {
     }
 
     pub(crate) fn span_weight(&self, span: &SpanRef<'_, '_>) -> f64 {
-        let in_scope = |scope| number(&span.attribute(scope, self.attribute()?)?);
+        let in_scope = |scope| as_f64(&span.attribute(scope, self.attribute()?)?);
         let weight =
             match in_scope(AttributeScope::Span).or_else(|| in_scope(AttributeScope::Resource)) {
                 Some(number) => weight_from_attribute(number),
@@ -96,7 +96,7 @@ impl SampleWeightSource {
             });
         };
         columns.sender_weights(Some(&within), &mut |value, of| {
-            put(&mut weights, number(value).and_then(sender_weight), of);
+            put(&mut weights, as_f64(value).and_then(sender_weight), of);
         })?;
         let of_resources = self.resource_weights(columns);
         if !of_resources.is_empty() {
@@ -108,7 +108,7 @@ impl SampleWeightSource {
         if let Some(name) = &self.attribute {
             let field = ScopedField::Attribute(AttributeScope::Span, Arc::clone(name));
             unknown = columns.values(&field, Some(&within), &mut |value, of| {
-                if let Some(number) = number(value) {
+                if let Some(number) = as_f64(value) {
                     put(&mut weights, weight_from_attribute(number), of);
                 }
             })?;
@@ -142,13 +142,4 @@ fn min_weight(weights: impl Iterator<Item = f64>) -> u64 {
     let least = weights.fold(f64::INFINITY, f64::min);
     // Trace weights are never summed, so rounding to the nearest integer adds no bias.
     if least.is_finite() { round_weight(least.round(), 0) } else { 1 }
-}
-
-#[allow(clippy::cast_precision_loss, reason = "a weight that large is cut")]
-fn number(value: &Static) -> Option<f64> {
-    match value {
-        Static::Int(value) => Some(*value as f64),
-        Static::Float(value) => value.is_finite().then_some(*value),
-        _ => None,
-    }
 }

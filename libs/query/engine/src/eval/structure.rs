@@ -30,9 +30,7 @@ pub(crate) struct NestedSet {
 struct NestedSetNode {
     parent: SpanParent,
     children: u32,
-    left: i64,
-    right: i64,
-    parent_left: i64,
+    set: NestedSet,
 }
 
 impl TraceStructure {
@@ -42,28 +40,25 @@ impl TraceStructure {
         let node = |(at, parent): (usize, &SpanParent)| NestedSetNode {
             parent: *parent,
             children: u32::try_from(children.for_span(at).len()).unwrap_or(u32::MAX),
-            left: UNREACHABLE,
-            right: UNREACHABLE,
-            parent_left: UNREACHABLE,
+            set: NestedSet { left: UNREACHABLE, right: UNREACHABLE, parent_left: UNREACHABLE },
         };
         let mut nodes: Vec<NestedSetNode> = parents.iter().enumerate().map(node).collect();
         let mut number = 0;
         for root in (0..parents.len()).filter(|at| parents[*at] == SpanParent::Root) {
-            nodes[root].parent_left = NO_PARENT;
+            nodes[root].set.parent_left = NO_PARENT;
             number_tree(root, &children, &mut nodes, &mut number);
         }
         let last_reachable = number;
         for orphan in (0..parents.len()).filter(|at| parents[*at] == SpanParent::Missing) {
             number += 1;
-            nodes[orphan].parent_left = number;
+            nodes[orphan].set.parent_left = number;
             number_tree(orphan, &children, &mut nodes, &mut number);
         }
         TraceStructure { nodes, last_reachable }
     }
 
     pub(crate) fn nested_set(&self, at: usize) -> NestedSet {
-        let NestedSetNode { left, right, parent_left, .. } = self.nodes[at];
-        NestedSet { left, right, parent_left }
+        self.nodes[at].set
     }
 
     /// Tempo has no numbers for unreachable spans, and Traces Drilldown relies on that.
@@ -77,17 +72,17 @@ impl TraceStructure {
 
     /// 0 for an unreachable span.
     pub(crate) fn left(&self, at: usize) -> i64 {
-        self.shown(self.nodes[at].left)
+        self.shown(self.nodes[at].set.left)
     }
 
     /// 0 for an unreachable span.
     pub(crate) fn right(&self, at: usize) -> i64 {
-        self.shown(self.nodes[at].right)
+        self.shown(self.nodes[at].set.right)
     }
 
     /// The parent's left number: -1 for a root, 0 for an unreachable span.
     pub(crate) fn parent_left(&self, at: usize) -> i64 {
-        self.shown(self.nodes[at].parent_left)
+        self.shown(self.nodes[at].set.parent_left)
     }
 
     pub(crate) fn span_parent(&self, at: usize) -> SpanParent {
@@ -108,18 +103,18 @@ impl TraceStructure {
 fn number_tree(root: usize, children: &ChildLists, nodes: &mut [NestedSetNode], number: &mut i64) {
     let mut stack = vec![(root, 0)];
     *number += 1;
-    nodes[root].left = *number;
+    nodes[root].set.left = *number;
     while let Some((at, next)) = stack.pop() {
         if let Some(child) = children.for_span(at).get(next) {
             stack.push((at, next + 1));
             let child = *child as usize;
             *number += 1;
-            nodes[child].left = *number;
-            nodes[child].parent_left = nodes[at].left;
+            nodes[child].set.left = *number;
+            nodes[child].set.parent_left = nodes[at].set.left;
             stack.push((child, 0));
         } else {
             *number += 1;
-            nodes[at].right = *number;
+            nodes[at].set.right = *number;
         }
     }
 }

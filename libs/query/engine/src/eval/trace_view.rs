@@ -198,27 +198,12 @@ impl<'a> SpanRef<'_, 'a> {
         scope: AttributeScope,
         visit: &mut dyn FnMut(KeyValueView<'a>),
     ) {
-        let record = &self.view.trace.spans[self.at];
-        let mut visit = |pair| {
-            if let Some(pair) = self.view.record_damage(pair) {
-                visit(pair);
-            }
+        let count = match scope {
+            AttributeScope::Event => self.events().len(),
+            AttributeScope::Link => self.links().len(),
+            _ => 1,
         };
-        match scope {
-            AttributeScope::Span => self.span().attributes().for_each(visit),
-            AttributeScope::Resource => resource_attributes(&record.resource.bytes).for_each(visit),
-            AttributeScope::Instrumentation => {
-                if let Some(scope) = self.scope() {
-                    scope.attributes().for_each(visit);
-                }
-            }
-            AttributeScope::Event => {
-                self.events().iter().for_each(|event| event.attributes().for_each(&mut visit));
-            }
-            AttributeScope::Link => {
-                self.links().iter().for_each(|link| link.attributes().for_each(&mut visit));
-            }
-        }
+        (0..count).for_each(|index| self.visit_pairs(scope, index, visit));
     }
 
     /// Visits the attributes of a scope. `index` selects the event or the link.
@@ -228,18 +213,24 @@ impl<'a> SpanRef<'_, 'a> {
         index: usize,
         visit: &mut dyn FnMut(KeyValueView<'a>),
     ) {
-        let readable = |pair| self.view.record_damage(pair);
+        let record = &self.view.trace.spans[self.at];
+        let visit = |pair| {
+            if let Some(pair) = self.view.record_damage(pair) {
+                visit(pair);
+            }
+        };
         match scope {
+            AttributeScope::Span => self.span().attributes().for_each(visit),
+            AttributeScope::Resource => resource_attributes(&record.resource.bytes).for_each(visit),
+            AttributeScope::Instrumentation => {
+                self.scope().into_iter().flat_map(|of| of.attributes()).for_each(visit)
+            }
             AttributeScope::Event => {
-                let pairs =
-                    self.events().get(index).into_iter().flat_map(|event| event.attributes());
-                pairs.filter_map(readable).for_each(visit);
+                self.events().get(index).into_iter().flat_map(|of| of.attributes()).for_each(visit)
             }
             AttributeScope::Link => {
-                let pairs = self.links().get(index).into_iter().flat_map(|link| link.attributes());
-                pairs.filter_map(readable).for_each(visit);
+                self.links().get(index).into_iter().flat_map(|of| of.attributes()).for_each(visit)
             }
-            _ => self.each_attribute(scope, visit),
         }
     }
 
@@ -282,7 +273,7 @@ impl SpanValues for SpanRef<'_, '_> {
     fn intrinsic(&self, intrinsic: Intrinsic) -> Option<Static> {
         let span = self.span();
         match intrinsic {
-            Intrinsic::Duration => Some(Static::Duration(clamp(span.duration_nanos()))),
+            Intrinsic::Duration => Some(Static::duration(span.duration_nanos())),
             Intrinsic::Name => Some(Static::string(span.name)),
             Intrinsic::Status => Some(Static::Status(status_from_code(span.status_code))),
             Intrinsic::StatusMessage => Some(Static::string(span.status_message)),
@@ -296,9 +287,7 @@ impl SpanValues for SpanRef<'_, '_> {
             Intrinsic::NestedSetLeft => self.nested_set_value(TraceStructure::left),
             Intrinsic::NestedSetRight => self.nested_set_value(TraceStructure::right),
             Intrinsic::NestedSetParent => self.nested_set_value(TraceStructure::parent_left),
-            Intrinsic::TraceDuration => {
-                Some(Static::Duration(clamp(self.view.fields().period.nanos())))
-            }
+            Intrinsic::TraceDuration => Some(Static::duration(self.view.fields().period.nanos())),
             Intrinsic::RootName => self.view.fields().root_name.clone().map(Static::String),
             Intrinsic::RootService => self.view.fields().root_service.clone().map(Static::String),
             Intrinsic::TraceId => Some(Static::string(&self.view.trace.id.to_string())),
@@ -397,8 +386,4 @@ impl SpanValues for SpanRef<'_, '_> {
             || phrase.occurs_in(&record.resource.bytes)
             || phrase.occurs_in(&record.scope.bytes)
     }
-}
-
-fn clamp(nanos: u64) -> i64 {
-    i64::try_from(nanos).unwrap_or(i64::MAX)
 }

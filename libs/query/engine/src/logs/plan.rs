@@ -2,11 +2,9 @@
 
 use std::sync::Arc;
 
-use clew_traceql::ast::{
-    Aggregate, MetricsFunction, Pipeline, PipelineStage, Query, QueryBody, ScalarExpr, SpansetExpr,
-};
+use clew_traceql::ast::{Query, QueryBody};
 use clew_traceql::plan::{AnyFieldCondition, Prefilter, ScopedField, ValuePredicate, prefilter};
-use clew_traceql::{FieldExpr, FieldRef};
+use clew_traceql::{FieldExpr, FieldRef, QueryPart};
 
 use crate::SplitSet;
 use crate::select::candidates::TraceSelection;
@@ -34,21 +32,23 @@ impl LogPlan {
             lookups: Vec::new(),
             value_fields: Vec::new(),
         })?;
-        match &query.body {
-            QueryBody::Search(pipeline) => plan.add_pipeline(pipeline),
-            QueryBody::Metrics(expr) => {
-                for query in expr.queries() {
-                    plan.add_pipeline(&query.pipeline);
-                    if let MetricsFunction::Compare { selection, .. } = &query.function {
-                        plan.add_filter(selection);
-                    }
-                    for field in query.by.iter().chain(query.function.field()) {
-                        plan.add_field(field);
-                        plan.value_fields
-                            .extend(field.fields().into_iter().filter(ScopedField::is_event));
-                    }
+        for part in query.parts() {
+            match part {
+                QueryPart::Filter(filter) => plan.add_filter(filter),
+                QueryPart::Value(FieldExpr::Field(field)) | QueryPart::Field(field) => {
+                    plan.add_field(field)
                 }
+                QueryPart::Value(value) if value.fields().iter().any(FieldRef::is_event) => {
+                    plan.add_relevant(Prefilter::All)
+                }
+                QueryPart::Value(_) => {}
             }
+        }
+        if let QueryBody::Metrics(expr) = &query.body {
+            let fields =
+                expr.queries().into_iter().flat_map(|of| of.by.iter().chain(of.function.field()));
+            plan.value_fields
+                .extend(fields.flat_map(FieldRef::fields).filter(ScopedField::is_event));
         }
         Some(Arc::new(plan))
     }
@@ -72,52 +72,6 @@ impl LogPlan {
         TraceSelection::fragments(traces, self.relevant.clone())
     }
 
-    fn add_pipeline(&mut self, pipeline: &Pipeline) {
-        for stage in &pipeline.stages {
-            match stage {
-                PipelineStage::Spanset(spansets) => self.add_spansets(spansets),
-                PipelineStage::Scalar(filter) => {
-                    self.add_scalar(&filter.left);
-                    self.add_scalar(&filter.right);
-                }
-                PipelineStage::By(value) => self.add_value(value),
-                PipelineStage::Select(fields) => {
-                    fields.iter().for_each(|field| self.add_field(field))
-                }
-                PipelineStage::Coalesce => {}
-            }
-        }
-    }
-
-    fn add_spansets(&mut self, spansets: &SpansetExpr) {
-        match spansets {
-            SpansetExpr::Filter(filter) => self.add_filter(filter),
-            SpansetExpr::Pipeline(pipeline) => self.add_pipeline(pipeline),
-            SpansetExpr::Binary { left, right, .. } => {
-                self.add_spansets(left);
-                self.add_spansets(right);
-            }
-        }
-    }
-
-    fn add_scalar(&mut self, scalar: &ScalarExpr) {
-        use Aggregate::{Avg, Max, Min, Sum};
-        match scalar {
-            ScalarExpr::Literal(_) | ScalarExpr::Aggregate(Aggregate::Count) => {}
-            ScalarExpr::Aggregate(Avg(value) | Min(value) | Max(value) | Sum(value)) => {
-                self.add_value(value)
-            }
-            ScalarExpr::Pipeline(pipeline, aggregate) => {
-                self.add_pipeline(pipeline);
-                self.add_scalar(&ScalarExpr::Aggregate(aggregate.clone()));
-            }
-            ScalarExpr::Arithmetic { left, right, .. } => {
-                self.add_scalar(left);
-                self.add_scalar(right);
-            }
-        }
-    }
-
     fn add_filter(&mut self, filter: &FieldExpr) {
         match filter {
             // Such a filter is compiled to several, which are looked up one by one.
@@ -129,14 +83,6 @@ impl LogPlan {
                 self.add_lookups(&prefilter(filter));
                 self.add_relevant(relevant_records(filter));
             }
-        }
-    }
-
-    fn add_value(&mut self, value: &FieldExpr) {
-        match value {
-            FieldExpr::Field(field) => self.add_field(field),
-            _ if value.fields().iter().any(FieldRef::is_event) => self.add_relevant(Prefilter::All),
-            _ => {}
         }
     }
 

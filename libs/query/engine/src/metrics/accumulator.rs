@@ -57,7 +57,7 @@ impl FoldOp {
         if self == FoldOp::Sum { value * times as f64 } else { value }
     }
 
-    const fn has_values(self) -> bool {
+    pub(super) const fn has_values(self) -> bool {
         matches!(self, FoldOp::Min | FoldOp::Max | FoldOp::Sum)
     }
 }
@@ -182,8 +182,8 @@ pub(super) struct SeriesLimits {
 
 #[derive(Debug, Clone)]
 pub(crate) struct SeriesAccumulator {
-    fold: FoldOp,
-    bounds: SeriesLimits,
+    pub(super) fold: FoldOp,
+    pub(super) bounds: SeriesLimits,
     /// If set, other groups are ignored, and it is narrowed rather than exceeding a limit.
     partition: Option<GroupPartition>,
     fallbacks: GroupFallbacks,
@@ -195,7 +195,7 @@ pub(crate) struct SeriesAccumulator {
     /// Size of the groups' values in memory.
     names: usize,
     /// Whether some counts stand for spans that were not read.
-    is_estimate: bool,
+    pub(super) is_estimate: bool,
 }
 
 /// Maximum size of a cell in memory.
@@ -215,27 +215,23 @@ pub(super) fn group_bytes(group: &[LabelValue]) -> usize {
 }
 
 impl SeriesAccumulator {
-    pub(super) fn new(fold: FoldOp, bounds: SeriesLimits) -> SeriesAccumulator {
+    pub(super) fn new(
+        fold: FoldOp,
+        bounds: SeriesLimits,
+        partition: Option<GroupPartition>,
+        fallbacks: GroupFallbacks,
+    ) -> SeriesAccumulator {
         SeriesAccumulator {
             fold,
             bounds,
-            partition: None,
-            fallbacks: GroupFallbacks::default(),
+            partition,
+            fallbacks,
             groups: Vec::new(),
             positions: HashTable::new(),
             cells: 0,
             names: 0,
             is_estimate: false,
         }
-    }
-
-    /// Restricts an empty accumulator to a partition.
-    pub(super) fn with_partition(self, partition: Option<GroupPartition>) -> SeriesAccumulator {
-        SeriesAccumulator { partition, ..self }
-    }
-
-    pub(super) fn with_fallbacks(self, fallbacks: GroupFallbacks) -> SeriesAccumulator {
-        SeriesAccumulator { fallbacks, ..self }
     }
 
     /// The groups for which the series are complete, if not all.
@@ -285,24 +281,8 @@ impl SeriesAccumulator {
 
     /// The same without any groups.
     pub(super) fn empty_clone(&self) -> SeriesAccumulator {
-        let empty = SeriesAccumulator::new(self.fold, self.bounds).with_fallbacks(self.fallbacks);
-        SeriesAccumulator { partition: self.partition, is_estimate: self.is_estimate, ..empty }
-    }
-
-    pub(super) const fn is_estimate(&self) -> bool {
-        self.is_estimate
-    }
-
-    pub(super) const fn mark_as_estimate(&mut self) {
-        self.is_estimate = true;
-    }
-
-    pub(super) const fn fold(&self) -> FoldOp {
-        self.fold
-    }
-
-    pub(super) const fn bounds(&self) -> SeriesLimits {
-        self.bounds
+        let empty = SeriesAccumulator::new(self.fold, self.bounds, self.partition, self.fallbacks);
+        SeriesAccumulator { is_estimate: self.is_estimate, ..empty }
     }
 
     /// Reserves capacity for this many more groups.
@@ -535,7 +515,8 @@ mod tests {
     use super::*;
 
     fn accumulator(fold: FoldOp) -> SeriesAccumulator {
-        SeriesAccumulator::new(fold, SeriesLimits { series: 10, cells: 1_000 })
+        let limits = SeriesLimits { series: 10, cells: 1_000 };
+        SeriesAccumulator::new(fold, limits, None, GroupFallbacks::default())
     }
 
     #[test]
@@ -556,10 +537,10 @@ mod tests {
         exact.add(&[], 0, 0.0, 1).unwrap();
         // A sample may well have no matching span.
         estimate.scale(|_| 2.0);
-        assert!(!exact.is_estimate() && estimate.empty_clone().is_estimate());
+        assert!(!exact.is_estimate && estimate.empty_clone().is_estimate);
         for (mut sum, part) in [(exact.clone(), estimate.clone()), (estimate, exact)] {
             sum.merge(part).unwrap();
-            assert!(sum.is_estimate());
+            assert!(sum.is_estimate);
         }
     }
 }

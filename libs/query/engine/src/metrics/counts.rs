@@ -23,7 +23,7 @@ impl SpanAggregates {
         SpanAggregates {
             accumulator: plan.new_accumulator(),
             pending: PendingComparisons::default(),
-            exemplars: ExemplarSampler::empty(),
+            exemplars: ExemplarSampler::default(),
         }
     }
 
@@ -56,9 +56,7 @@ impl SpanAggregates {
         let is_comparison = plan.compare_selection().is_some();
         self.accumulator.shift(offset, |group| !(is_comparison && is_overflow_group(group)));
         self.pending.shift(offset);
-        for exemplar in
-            std::mem::replace(&mut self.exemplars, ExemplarSampler::empty()).into_exemplars()
-        {
+        for exemplar in std::mem::take(&mut self.exemplars).into_exemplars() {
             self.exemplars.offer(plan, &exemplar);
         }
     }

@@ -27,7 +27,7 @@ const ROOT_SPANS: &str = "nestedSetParent < 0";
 impl PartialMetrics {
     /// Whether it comes from a sample that has left something out, or from a [`RollupEstimator`].
     pub const fn is_estimate(&self) -> bool {
-        self.counts.accumulator.is_estimate()
+        self.counts.accumulator.is_estimate
     }
 
     /// How many spans it has counted, which shows whether a sample was large enough.
@@ -89,12 +89,9 @@ impl RollupEstimator {
     /// `None` if rollups with these options know too little.
     pub fn new(plan: &MetricsPlan, options: &RollupOptions) -> Option<RollupEstimator> {
         let query = plan.query();
-        let terms = match as_single_filter(&query.pipeline)? {
-            FieldExpr::And(terms) => terms.clone(),
-            term => vec![term.clone()],
-        };
+        let terms = as_single_filter(&query.pipeline)?.conjuncts();
         let (roots, others): (Vec<_>, Vec<_>) =
-            terms.into_iter().partition(|term| term.to_string() == ROOT_SPANS);
+            terms.iter().cloned().partition(|term| term.to_string() == ROOT_SPANS);
         let condition = FieldExpr::and(others);
         let filter = RollupFilter::new(&condition);
         let mut selection = select_rollup(&filter, query, *plan.grid(), options)?;
@@ -134,7 +131,7 @@ impl RollupEstimator {
         };
         let mut partial = PartialMetrics::empty(&self.plan);
         (partial.counts, _) = aggregate_cells(rollup, &groups, &self.plan)?;
-        partial.counts.accumulator.mark_as_estimate();
+        partial.counts.accumulator.is_estimate = true;
         Ok(Some(partial))
     }
 }

@@ -1,7 +1,7 @@
 //! Evaluates a metrics expression at the root, from the merged counts of its queries. Groups that
 //! go into a reduction become series a few at a time, and may arrive in several passes.
 
-use clew_traceql::ast::{MetricsExpr, MetricsFunction, MetricsQuery};
+use clew_traceql::ast::MetricsExpr;
 use clew_traceql::series::{SeriesReducer, StepSeries};
 
 use super::PartialMetrics;
@@ -149,12 +149,7 @@ impl OperandState {
 
 /// Into how many chunks the groups are divided.
 fn chunk_count(sum: &PartialMetrics, steps: usize) -> usize {
-    let MetricsQuery { function, .. } = sum.plan.query();
-    let series_per_group = match function {
-        MetricsFunction::QuantileOverTime(_, shares) => shares.len(),
-        _ => 1,
-    };
-    let values_per_group = steps.saturating_mul(series_per_group).max(1);
+    let values_per_group = steps.saturating_mul(sum.plan.series_per_group()).max(1);
     let groups = (CHUNK_VALUES / values_per_group).clamp(1, CHUNK_GROUPS);
     sum.counts.accumulator.len().div_ceil(groups).max(1)
 }

@@ -65,22 +65,6 @@ impl ExemplarFeatures {
     }
 }
 
-/// The best exemplar of each kind in every time bucket.
-#[derive(Debug, Clone)]
-struct ExemplarBuckets<T>(BTreeMap<(usize, ExemplarKind), (ExemplarScore, T)>);
-
-impl<T: Clone> ExemplarBuckets<T> {
-    fn offer(&mut self, part: usize, features: ExemplarFeatures, candidate: &T) {
-        for kind in EXEMPLAR_KINDS {
-            let Some(rank) = features.score(kind) else { continue };
-            let current = self.0.get(&(part, kind));
-            if current.is_none_or(|(current, _)| rank > *current) {
-                self.0.insert((part, kind), (rank, candidate.clone()));
-            }
-        }
-    }
-}
-
 /// The number of time buckets, which depends on how many exemplars are requested.
 fn bucket_count(plan: &MetricsPlan) -> usize {
     (plan.exemplars() / EXEMPLAR_KINDS.len()).clamp(1, plan.grid().count() as usize)
@@ -106,14 +90,13 @@ pub(super) struct ExemplarCandidate {
     pub(super) service: Arc<str>,
 }
 
-#[derive(Debug, Clone)]
-pub(super) struct ExemplarSampler(ExemplarBuckets<ExemplarCandidate>);
+#[derive(Debug, Clone, Default)]
+pub(super) struct ExemplarSampler {
+    /// The best exemplar of each kind in every time bucket.
+    best: BTreeMap<(usize, ExemplarKind), (ExemplarScore, ExemplarCandidate)>,
+}
 
 impl ExemplarSampler {
-    pub(super) const fn empty() -> ExemplarSampler {
-        ExemplarSampler(ExemplarBuckets(BTreeMap::new()))
-    }
-
     /// Keeps the span if it is better than the current exemplar.
     pub(super) fn offer(&mut self, plan: &MetricsPlan, exemplar: &ExemplarCandidate) {
         let step = plan.grid().step_at(exemplar.start);
@@ -125,31 +108,42 @@ impl ExemplarSampler {
                 failed: status == status::ERROR,
                 any: u64::from_be_bytes(span),
             };
-            self.0.offer(bucket_for_step(plan, step), features, exemplar);
+            let bucket = bucket_for_step(plan, step);
+            for kind in EXEMPLAR_KINDS {
+                if let Some(score) = features.score(kind)
+                    && self.is_best((bucket, kind), score)
+                {
+                    self.best.insert((bucket, kind), (score, exemplar.clone()));
+                }
+            }
         }
     }
 
+    fn is_best(&self, key: (usize, ExemplarKind), score: ExemplarScore) -> bool {
+        self.best.get(&key).is_none_or(|(current, _)| score > *current)
+    }
+
     pub(super) fn merge(&mut self, other: ExemplarSampler) {
-        if self.0.0.is_empty() {
+        if self.best.is_empty() {
             *self = other;
             return;
         }
-        for (key, (rank, exemplar)) in other.0.0 {
-            if self.0.0.get(&key).is_none_or(|(current, _)| rank > *current) {
-                self.0.0.insert(key, (rank, exemplar));
+        for (key, (rank, exemplar)) in other.best {
+            if self.is_best(key, rank) {
+                self.best.insert(key, (rank, exemplar));
             }
         }
     }
 
     /// Approximate size in memory.
     pub(super) fn bytes(&self) -> usize {
-        2 * self.0.0.len() * size_of::<ExemplarCandidate>()
+        2 * self.best.len() * size_of::<ExemplarCandidate>()
     }
 
     /// Returns each span once, even if it was chosen for several kinds.
     pub(super) fn into_exemplars(self) -> impl Iterator<Item = ExemplarCandidate> {
         let mut seen = BTreeSet::new();
-        let exemplars = self.0.0.into_values().map(|(_, exemplar)| exemplar);
+        let exemplars = self.best.into_values().map(|(_, exemplar)| exemplar);
         exemplars.filter(move |exemplar| seen.insert((exemplar.trace, exemplar.span)))
     }
 }
@@ -160,12 +154,11 @@ static LABELS: LazyLock<[Arc<str>; 5]> =
 
 impl ExemplarCandidate {
     pub(super) fn to_exemplar(&self, value: f64) -> Exemplar {
-        let duration = i64::try_from(self.duration).unwrap_or(i64::MAX);
         let values = [
             Static::string(&self.trace.to_string()),
             Static::string(&id::to_hex(&self.span)),
             Static::String(Arc::clone(&self.service)),
-            Static::Duration(duration),
+            Static::duration(self.duration),
             Static::Status(status_from_code(self.status)),
         ];
         let labels = LABELS.iter().cloned().zip(values.map(LabelValue)).collect();
@@ -290,7 +283,7 @@ pub(super) fn choose_exemplars(
     steps: &[u32],
     value_and_group: impl Fn(usize) -> (f64, Vec<LabelValue>),
 ) -> ExemplarSampler {
-    let mut exemplars = ExemplarSampler::empty();
+    let mut exemplars = ExemplarSampler::default();
     if plan.exemplars() == 0 {
         return exemplars;
     }
@@ -342,6 +335,15 @@ pub(super) fn choose_exemplars(
     exemplars
 }
 
+/// The position of a row in an ascending list.
+pub(super) fn row_position(rows: &[u32], row: u32) -> Option<usize> {
+    match rows.get(row as usize) {
+        // Often, all rows of the source are selected.
+        Some(there) if *there == row => Some(row as usize),
+        _ => rows.binary_search(&row).ok(),
+    }
+}
+
 pub(super) const fn error_status_condition() -> FieldCondition {
     FieldCondition {
         field: ScopedField::Intrinsic(Intrinsic::Status),
@@ -355,9 +357,5 @@ fn sample_failed_rows(index: &impl RowIndex, rows: &[u32], count_max: usize) -> 
     let Ok(found) = index.lookup(&error_status_condition()) else { return Vec::new() };
     let count = usize::try_from(found.rows.len()).unwrap_or(usize::MAX);
     let some = found.rows.iter().step_by((count / count_max).max(1));
-    let position = |row: u32| match rows.get(row as usize) {
-        Some(there) if *there == row => Some(row as usize),
-        _ => rows.binary_search(&row).ok(),
-    };
-    some.filter_map(position).collect()
+    some.filter_map(|row| row_position(rows, row)).collect()
 }

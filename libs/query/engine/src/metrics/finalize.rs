@@ -35,13 +35,9 @@ impl PartialMetrics {
             // A comparison shows only a few of its groups.
             return Ok(accumulator.len() as u64);
         }
-        let for_each = match &self.plan.query().function {
-            MetricsFunction::QuantileOverTime(_, shares) => shares.len(),
-            _ => 1,
-        };
-        let series = accumulator.len().saturating_mul(for_each);
+        let series = accumulator.len().saturating_mul(self.plan.series_per_group());
         let values = series.saturating_mul(self.plan.grid().count() as usize);
-        let limit = accumulator.bounds().cells;
+        let limit = accumulator.bounds.cells;
         // A single series is always allowed: the number of steps has its own limit.
         if series > 1 && values > limit {
             return Err(QueryError::TooManySamples { limit: limit as u64 });
@@ -212,18 +208,8 @@ impl SeriesFinalizer {
     fn values(&self, group_series: &GroupSeries) -> Vec<f64> {
         let function = &self.plan.query().function;
         let (mut values, first) = (self.nan_values(), group_series.first as usize);
-        let divisor = match function {
-            MetricsFunction::Rate => Some(self.window),
-            MetricsFunction::CountOverTime
-            | MetricsFunction::HistogramOverTime(_)
-            | MetricsFunction::Compare { .. } => Some(1.0),
-            MetricsFunction::MinOverTime(_)
-            | MetricsFunction::MaxOverTime(_)
-            | MetricsFunction::AvgOverTime(_)
-            | MetricsFunction::SumOverTime(_)
-            | MetricsFunction::QuantileOverTime(..) => None,
-        };
-        if let Some(divisor) = divisor {
+        if self.plan.value_field().is_none() || self.plan.has_buckets() {
+            let divisor = if *function == MetricsFunction::Rate { self.window } else { 1.0 };
             values.fill(if self.is_counted { f64::NAN } else { 0.0 });
             let slots = values.iter_mut().skip(first).zip(&group_series.counts);
             slots

@@ -115,7 +115,7 @@ pub(super) fn aggregate_cells(
 ) -> Result<(SpanAggregates, u64), QueryError> {
     let (mut counts, mut spans, grid) = (SpanAggregates::empty(plan), 0u64, plan.grid());
     let accumulator = &mut counts.accumulator;
-    let needs_histograms = accumulator.fold() == FoldOp::Sketch || plan.has_buckets();
+    let needs_histograms = accumulator.fold == FoldOp::Sketch || plan.has_buckets();
     let mut histograms = HistogramGroups::new(if needs_histograms { groups } else { &[] });
     for (minute, cells) in rollup.indexed() {
         // The cells of a single step are under minute 0.
@@ -127,7 +127,7 @@ pub(super) fn aggregate_cells(
             let Some((group, weight)) = &groups[series] else { continue };
             let weighted = round_weight(*count as f64 * weight, u64::from(minute) << 32 ^ count);
             spans = spans.saturating_add(*count);
-            match accumulator.fold() {
+            match accumulator.fold {
                 _ if needs_histograms => histograms.add(series, step, durations),
                 FoldOp::Sum => {
                     accumulator.add_steps(group, step, &[weighted], &[*nanos as f64 * weight])?;
@@ -171,7 +171,7 @@ impl<'a> HistogramGroups<'a> {
         for cells in self.cells.chunk_by(|a, b| (a.0, a.1) == (b.0, b.1)) {
             let ((labels, weight), step) = (self.groups.all()[cells[0].0 as usize], cells[0].1);
             let parts = cells.iter().map(|(.., durations)| *durations);
-            if accumulator.fold() == FoldOp::Sketch {
+            if accumulator.fold == FoldOp::Sketch {
                 let distribution = Distribution::from_histograms(parts, weight);
                 accumulator.add_distributions(labels, [(step, distribution)])?;
                 continue;

@@ -500,6 +500,14 @@ impl MetricsPlan {
         matches!(self.compiled.query.function, MetricsFunction::HistogramOverTime(_))
     }
 
+    /// How many series each group becomes.
+    pub(super) fn series_per_group(&self) -> usize {
+        match &self.query().function {
+            MetricsFunction::QuantileOverTime(_, shares) => shares.len(),
+            _ => 1,
+        }
+    }
+
     pub(super) fn new_accumulator(&self) -> SeriesAccumulator {
         let fold = match self.compiled.query.function {
             MetricsFunction::Rate
@@ -511,9 +519,7 @@ impl MetricsPlan {
             MetricsFunction::AvgOverTime(_) | MetricsFunction::SumOverTime(_) => FoldOp::Sum,
             MetricsFunction::QuantileOverTime(..) => FoldOp::Sketch,
         };
-        SeriesAccumulator::new(fold, self.compiled.bounds)
-            .with_partition(self.partition)
-            .with_fallbacks(self.query().fallbacks)
+        SeriesAccumulator::new(fold, self.compiled.bounds, self.partition, self.query().fallbacks)
     }
 }
 

@@ -14,7 +14,7 @@ use super::cells::{GroupStepCells, step_extent};
 use super::compare::compare_rows;
 use super::counted_spans::CountedSpanIds;
 use super::counts::SpanAggregates;
-use super::exemplars::{choose_exemplars, error_status_condition, sample_rows};
+use super::exemplars::{choose_exemplars, error_status_condition, row_position, sample_rows};
 use super::plan::MetricsPlan;
 use super::sample_buffer::SampleBuffer;
 use super::scan::NarrowColumnScan;
@@ -83,10 +83,8 @@ pub(crate) fn aggregate_source(
     stored: Option<&[StoredColumn]>,
 ) -> Result<Result<SourceMetrics, QueryError>, BlockError> {
     let mut found = matching_rows(index, plan.selection(), plan.pipeline())?;
-    let compared = plan
-        .compare_selection()
-        .map(|selected| found.select(index, selected.rows()))
-        .transpose()?;
+    let compared =
+        plan.compare_selection().map(|selected| found.select(index, &selected.rows)).transpose()?;
     let MatchingRows { rows, set, all, mut undecided, split } = found;
     let range = plan.selection().range;
     let has_span_parts = index.has_zipkin_spans();
@@ -323,7 +321,7 @@ impl MetricsBatch {
         }
         let cells =
             GroupStepCells::new(std::mem::take(&mut self.steps), &self.groups.codes, steps, size);
-        match accumulator.fold() {
+        match accumulator.fold {
             FoldOp::Sketch => self.add_distributions(&cells, accumulator),
             fold => self.fold(&cells, fold, accumulator),
         }
@@ -468,12 +466,7 @@ fn bucket_column(values: &[f64]) -> DictionaryColumn {
 
 /// Whether a row is one of `rows`, and has a step.
 fn is_counted(row: u32, rows: &[u32], steps: &[u32]) -> bool {
-    let position = match rows.get(row as usize) {
-        // Often, all rows of the source are selected.
-        Some(there) if *there == row => Some(row as usize),
-        _ => rows.binary_search(&row).ok(),
-    };
-    position.is_some_and(|at| steps[at] != NO_STEP)
+    row_position(rows, row).is_some_and(|at| steps[at] != NO_STEP)
 }
 
 /// Makes the `skipped` rows not count. Both lists of rows are in ascending order.
@@ -498,8 +491,7 @@ fn exclude_undecided(
         return Vec::new();
     }
     let traces = index.traces_with_rows(&unknown);
-    let mut gone = RowSet::new();
-    traces.iter().for_each(|trace| index.add_rows(trace, &mut gone));
+    let gone = index.rows_of_traces(&traces);
     for (row, step) in rows.iter().zip(steps) {
         if gone.contains(*row) {
             *step = NO_STEP;

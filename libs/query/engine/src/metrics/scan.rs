@@ -72,9 +72,7 @@ impl<'a> NarrowColumnScan<'a> {
             NarrowColumnScan { rows, grid, first, groups, per_resource: numbers, has_buckets };
         let size = scan.size().saturating_mul(if has_buckets { POWERS } else { 1 });
         if size
-            > (rows.rows.len() * CELLS_PER_ROW)
-                .min(accumulator.bounds().cells)
-                .min(NO_STEP as usize)
+            > (rows.rows.len() * CELLS_PER_ROW).min(accumulator.bounds.cells).min(NO_STEP as usize)
         {
             return None;
         }
@@ -91,8 +89,8 @@ impl<'a> NarrowColumnScan<'a> {
     }
 
     pub(super) fn count(&self, accumulator: &mut SeriesAccumulator) -> Result<(), QueryError> {
-        accumulator.reserve(self.groups.len().min(accumulator.bounds().series));
-        match accumulator.fold() {
+        accumulator.reserve(self.groups.len().min(accumulator.bounds.series));
+        match accumulator.fold {
             FoldOp::Sketch => {
                 let mut parts = self.rows.rows.chunks(SORTED_ROWS.max(self.size() * CELLS_PER_ROW));
                 parts.try_for_each(|rows| self.count_distributions(rows, accumulator))

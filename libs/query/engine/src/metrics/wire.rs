@@ -11,7 +11,7 @@ use clew_traceql::series::LabelValue;
 use clew_traceql::value::Static;
 
 use super::PartialMetrics;
-use super::accumulator::{FoldOp, GroupSeries};
+use super::accumulator::GroupSeries;
 use super::counted_spans::CountedSpanIds;
 use super::counts::SpanAggregates;
 use super::exemplars::ExemplarCandidate;
@@ -39,7 +39,7 @@ impl PartialMetrics {
             ..
         } = self;
         let partition_end = accumulator.partition().map_or(0, GroupPartition::end);
-        let is_exact = !accumulator.is_estimate();
+        let is_exact = !accumulator.is_estimate;
         let series = accumulator.into_groups().map(|(group, line)| {
             let GroupSeries { first, counts, values, sketch } = line;
             MetricsSeries {
@@ -84,7 +84,7 @@ impl PartialMetrics {
         } = response;
         let mut measured = PartialMetrics::empty(plan);
         if plan.decoded_one_in() > 1 && !is_exact {
-            measured.counts.accumulator.mark_as_estimate();
+            measured.counts.accumulator.is_estimate = true;
         }
         measured.counts.accumulator.truncate(partition_end);
         if measured.counts.accumulator.partition().map_or(0, GroupPartition::end) != partition_end {
@@ -95,8 +95,7 @@ impl PartialMetrics {
         measured.thinned = TimeInterval::new(thinned_start_unix_nanos, thinned_end_unix_nanos);
         measured.inspected = inspected.unwrap_or_default();
         let steps = u64::from(plan.grid().count());
-        let has_values =
-            matches!(measured.counts.accumulator.fold(), FoldOp::Min | FoldOp::Max | FoldOp::Sum);
+        let has_values = measured.counts.accumulator.fold.has_values();
         let width = plan.group_width();
         for series in series {
             let MetricsSeries { group, first_step, counts, values, distributions } = series;
@@ -177,14 +176,8 @@ fn encode_value(value: &Static) -> MetricsValue {
         Static::String(value) => Some(Value::Text(value.to_string())),
         Static::Bool(value) => Some(Value::Truth(*value)),
         Static::Duration(value) => Some(Value::Duration(*value)),
-        Static::Status(value) => {
-            let is_it = |number: &u32| status_from_code(number.cast_signed()) == *value;
-            Some(Value::Status((0..3).find(is_it).unwrap_or(0)))
-        }
-        Static::Kind(value) => {
-            let is_it = |number: &u32| kind_from_code(number.cast_signed()) == *value;
-            Some(Value::Kind((0..6).find(is_it).unwrap_or(0)))
-        }
+        Static::Status(status) => Some(Value::Status(*status as u32)),
+        Static::Kind(kind) => Some(Value::Kind(*kind as u32)),
         Static::Array(elements) => {
             Some(Value::Array(Array { elements: elements.iter().map(encode_value).collect() }))
         }

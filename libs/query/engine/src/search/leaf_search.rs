@@ -4,7 +4,7 @@ mod evaluate;
 mod probes;
 mod sweep;
 
-use std::cmp::{Ordering, Reverse};
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 use std::sync::Arc;
 use std::time::Duration;
@@ -44,39 +44,22 @@ const INDEXED_RESULTS_MAX: usize = 50_000;
 /// Assembling a span on its own costs about as much as this many spans of a whole trace.
 const SINGLE_SPAN_COST: u64 = 3;
 
-/// A candidate that has not been evaluated. The greatest is next.
+/// A candidate that has not been evaluated. The smallest is next.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct PendingCandidate {
-    candidate: CandidateTrace,
     /// The sort key of the best rank that it can have.
     key: u64,
+    id: TraceId,
     source: usize,
+    ordinal: u32,
+    spans: u32,
     /// Whether its result can be built from the matching rows, without decoding it.
     is_decided: bool,
 }
 
 impl PendingCandidate {
     fn rank(&self) -> TraceRank {
-        (self.key, self.candidate.id)
-    }
-}
-
-impl PartialEq for PendingCandidate {
-    fn eq(&self, other: &Self) -> bool {
-        self.cmp(other).is_eq()
-    }
-}
-
-impl Eq for PendingCandidate {}
-
-impl PartialOrd for PendingCandidate {
-    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
-        Some(self.cmp(other))
-    }
-}
-
-impl Ord for PendingCandidate {
-    fn cmp(&self, other: &Self) -> Ordering {
-        other.rank().cmp(&self.rank()).then_with(|| other.source.cmp(&self.source))
+        (self.key, self.id)
     }
 }
 
@@ -90,7 +73,7 @@ pub(super) struct LeafSearch<'a> {
     unread_sources: Vec<usize>,
     /// Whether the times of sources can show that they need not be queried.
     may_skip_sources: bool,
-    waiting: BinaryHeap<PendingCandidate>,
+    waiting: BinaryHeap<Reverse<PendingCandidate>>,
     /// Split traces with fragments here that may match, and the latest possible start of each.
     split: BTreeMap<TraceId, UnixNanos>,
     /// Selects the fragments for `split_extents`, if the root needs them.
@@ -230,7 +213,7 @@ impl<'a> LeafSearch<'a> {
 
     /// The best sort key that the work which is not done can yield.
     fn unfinished_key_min(&self) -> Option<u64> {
-        let waiting = self.waiting.peek().map(|next| next.key);
+        let waiting = self.waiting.peek().map(|Reverse(next)| next.key);
         let keys = [waiting, self.unread_key_min(), self.probing_key_min(), self.abandoned_key];
         keys.into_iter().flatten().min()
     }
@@ -246,11 +229,10 @@ impl<'a> LeafSearch<'a> {
 
     /// Memory needed to evaluate a candidate.
     fn candidate_bytes(&self, waiting: &PendingCandidate) -> u64 {
-        let spans = waiting.candidate.spans;
         if waiting.is_decided {
-            estimate_result_bytes(self.plan, spans)
+            estimate_result_bytes(self.plan, waiting.spans)
         } else {
-            decoded_bytes(u64::from(spans))
+            decoded_bytes(u64::from(waiting.spans))
         }
     }
 
@@ -280,7 +262,7 @@ impl<'a> LeafSearch<'a> {
         let (horizon, threshold) = (self.unread_key_min(), self.threshold_rank());
         let mut batch = Vec::new();
         let (mut decoded, mut spans, mut bytes) = (0, 0u64, 0u64);
-        while let Some(next) = self.waiting.peek() {
+        while let Some(Reverse(next)) = self.waiting.peek() {
             if threshold.is_some_and(|threshold| next.rank() >= threshold) {
                 self.waiting.clear();
                 break;
@@ -292,11 +274,11 @@ impl<'a> LeafSearch<'a> {
             if full || horizon.is_some_and(|unread| unread <= next.key) {
                 break;
             }
-            if let Some(next) = self.waiting.pop() {
+            if let Some(Reverse(next)) = self.waiting.pop() {
                 bytes = bytes.saturating_add(self.candidate_bytes(&next));
                 if !next.is_decided {
                     decoded += 1;
-                    spans += u64::from(next.candidate.spans);
+                    spans += u64::from(next.spans);
                 }
                 if !self.failed.contains_key(&next.source) {
                     batch.push(next);
@@ -309,16 +291,12 @@ impl<'a> LeafSearch<'a> {
     fn add_candidates(&mut self, source: usize, selected: SelectedTraces) {
         self.meter.record_candidates(selected.whole.len() + selected.split.len());
         let order = self.plan.page().order;
-        let waiting = selected.whole.iter().map(|&candidate| {
-            let (key, _) = order.candidate_bounds(&candidate).best;
-            let is_decided =
-                selected.matches.is_some() && !selected.undecided.contains(candidate.ordinal);
-            PendingCandidate {
-                candidate,
-                key: key.max(selected.span_key_min(&candidate)),
-                source,
-                is_decided,
-            }
+        let waiting = selected.whole.iter().map(|candidate| {
+            let CandidateTrace { id, ordinal, spans, .. } = *candidate;
+            let key =
+                order.candidate_bounds(candidate).best.0.max(selected.span_key_min(candidate));
+            let is_decided = selected.matches.is_some() && !selected.undecided.contains(ordinal);
+            Reverse(PendingCandidate { key, id, source, ordinal, spans, is_decided })
         });
         self.waiting.extend(waiting);
         if let Some(matches) = selected.matches {

@@ -4,24 +4,12 @@
 //! a position in it keeps its meaning when spans move from heads to blocks, or blocks are merged.
 
 use clew_model::TraceId;
-use clew_proto::query::v1::{self as query, FoundTrace, search_page};
+pub use clew_proto::query::v1::search_page::SortField;
+use clew_proto::query::v1::{self as query, FoundTrace};
 
 use crate::QueryError;
 use crate::select::candidate_trace::CandidateTrace;
 use crate::source::info::SourceInfo;
-
-/// The property of a whole trace that results are sorted by.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum SortField {
-    #[default]
-    Start,
-    Duration,
-    /// The number of distinct spans.
-    Spans,
-    /// The duration of the longest matching span or, in ascending order, of the shortest. The spans
-    /// of each spanset are shown in that order, too.
-    SpanDuration,
-}
 
 /// How results are sorted. The default is newest first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -60,6 +48,8 @@ pub(crate) struct RankBounds {
 impl SortOrder {
     pub const NEWEST_FIRST: SortOrder = SortOrder { field: SortField::Start, ascending: false };
 
+    /// Whether traces are sorted by their longest matching span or, in ascending order, by the
+    /// shortest. The spans of each spanset are shown in that order, too.
     pub const fn sorts_spans(self) -> bool {
         matches!(self.field, SortField::SpanDuration)
     }
@@ -155,14 +145,8 @@ impl SearchPage {
     }
 
     pub fn to_message(self) -> query::SearchPage {
-        let field = match self.order.field {
-            SortField::Start => search_page::SortField::Start,
-            SortField::Duration => search_page::SortField::Duration,
-            SortField::Spans => search_page::SortField::Spans,
-            SortField::SpanDuration => search_page::SortField::SpanDuration,
-        };
         query::SearchPage {
-            field: field.into(),
+            field: self.order.field.into(),
             ascending: self.order.ascending,
             after_trace_id: self.after.map(|after| after.id.0.to_vec()).unwrap_or_default().into(),
             after_value: self.after.map_or(0, |after| after.value),
@@ -170,13 +154,8 @@ impl SearchPage {
     }
 
     pub(crate) fn from_message(page: &query::SearchPage) -> Result<SearchPage, QueryError> {
-        let field = match search_page::SortField::try_from(page.field) {
-            Ok(search_page::SortField::Start) => SortField::Start,
-            Ok(search_page::SortField::Duration) => SortField::Duration,
-            Ok(search_page::SortField::Spans) => SortField::Spans,
-            Ok(search_page::SortField::SpanDuration) => SortField::SpanDuration,
-            Err(error) => return Err(QueryError::bad_request("sort", error.to_string())),
-        };
+        let field = SortField::try_from(page.field)
+            .map_err(|error| QueryError::bad_request("sort", error.to_string()))?;
         let after = match <[u8; 16]>::try_from(&*page.after_trace_id) {
             Ok(id) => Some(SearchAfter { value: page.after_value, id: TraceId(id) }),
             Err(_) if page.after_trace_id.is_empty() => None,

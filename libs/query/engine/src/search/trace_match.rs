@@ -39,11 +39,7 @@ pub(crate) fn evaluate_trace(
     plan: &SearchPlan,
 ) -> Result<Option<FoundTrace>, TraceEvalError> {
     let view = TraceView::new(trace)?;
-    let mut found = evaluate_view(&view, plan)?;
-    if let Some(found) = &mut found {
-        multiply_weight(found, plan.weight_source().trace_weight(&view));
-    }
-    Ok(found)
+    evaluate_view(&view, plan, || plan.weight_source().trace_weight(&view))
 }
 
 /// Evaluates a search that [tests spans alone](SearchPlan::tests_spans_alone).
@@ -51,17 +47,14 @@ pub(crate) fn evaluate_candidate_spans(
     CandidateSpans { spans, summary, weight }: CandidateSpans,
     plan: &SearchPlan,
 ) -> Result<Option<FoundTrace>, TraceEvalError> {
-    let mut found = evaluate_view(&TraceView::with_summary(&spans, summary)?, plan)?;
-    if let Some(found) = &mut found {
-        multiply_weight(found, weight);
-    }
-    Ok(found)
+    evaluate_view(&TraceView::with_summary(&spans, summary)?, plan, || weight)
 }
 
-/// The entry of a trace that matches, without its sample weight.
+/// The entry of a trace that matches. Only then is its sample `weight` computed.
 fn evaluate_view(
     view: &TraceView<'_>,
     plan: &SearchPlan,
+    weight: impl FnOnce() -> u64,
 ) -> Result<Option<FoundTrace>, TraceEvalError> {
     let summary = view.summary();
     if view.spans().is_empty()
@@ -73,24 +66,18 @@ fn evaluate_view(
     let span_sets = match plan.matcher() {
         TraceMatcher::Pipeline(pipeline) => {
             let found = pipeline.run(&DecodedTraceSpans::new(pipeline, view))?;
-            if found.is_empty() {
-                view.check()?;
-                return Ok(None);
-            }
-            found.into_iter().map(|set| shown_spanset(set, view, plan)).collect()
+            let sets = Vec::from_iter(found.into_iter().map(|set| shown_spanset(set, view, plan)));
+            (!sets.is_empty()).then_some(sets)
         }
         TraceMatcher::Tags(rules) => {
-            let all_match =
-                rules.iter().all(|rule| span_refs(view).any(|span| rule.matches(&span)));
-            if !all_match {
-                view.check()?;
-                return Ok(None);
-            }
-            Vec::new()
+            rules.iter().all(|rule| span_refs(view).any(|span| rule.matches(&span))).then(Vec::new)
         }
     };
     view.check()?;
-    Ok(Some(found_trace(summary.clone(), span_sets)))
+    let Some(span_sets) = span_sets else { return Ok(None) };
+    let mut found = found_trace(summary.clone(), span_sets);
+    multiply_weight(&mut found, weight());
+    Ok(Some(found))
 }
 
 /// The message for a spanset.

@@ -28,6 +28,7 @@ const COLD_GROWTH: u64 = 4;
 /// than this. A probe holds a few percent of them.
 const WAVE_BYTES_MAX: u64 = 4 << 30;
 
+#[derive(Default)]
 pub(super) struct SourceWaves {
     /// Maximum number of sources in a wave.
     sources_max: usize,
@@ -43,17 +44,10 @@ pub(super) struct SourceWaves {
 }
 
 impl SourceWaves {
-    pub(super) const fn new(limit: usize, sources_max: usize) -> SourceWaves {
+    pub(super) fn new(limit: usize, sources_max: usize) -> SourceWaves {
         let limit = limit as u64;
         let next_traces = limit.saturating_mul(FIRST_WAVE_FACTOR);
-        SourceWaves {
-            sources_max,
-            limit,
-            next_traces,
-            last_traces: 0,
-            all_traces: 0,
-            last_pace: None,
-        }
+        SourceWaves { sources_max, limit, next_traces, ..SourceWaves::default() }
     }
 
     /// How many of the `unread` sources, in their order, are in the next wave.

@@ -54,7 +54,7 @@ impl TraceSelection {
     ) -> TraceSelection {
         TraceSelection {
             conditions: Vec::new(),
-            fragment: pipeline.fragment_condition().clone(),
+            fragment: pipeline.fragment.clone(),
             range,
             pipeline: Some(pipeline),
             ..TraceSelection::fragments(SplitSet::default(), Prefilter::None)

@@ -142,7 +142,7 @@ impl<'a, I: RowIndex> PipelineMatcher<'a, I> {
             if pipeline.reads_span_columns() {
                 index.require_traces(&ordinals);
             }
-            let fields = pipeline.value_fields();
+            let fields = &pipeline.value_fields;
             values = (!fields.is_empty())
                 .then(|| ColumnBatch::read(index, rows(), fields))
                 .transpose()?;
@@ -216,8 +216,7 @@ impl<I: RowIndex> TraceSpans for IndexedTraceSpans<'_, I> {
     fn value(&self, value: usize, span: u32) -> Result<Static, EvalError> {
         let (PipelineMatcher { index, pipeline, .. }, row) = (self.matcher, self.rows.row(span));
         let Some(values) = &self.batch.values else {
-            let nanos = index.duration(row).unwrap_or(0);
-            return Ok(Static::Duration(i64::try_from(nanos).unwrap_or(i64::MAX)));
+            return Ok(Static::duration(index.duration(row).unwrap_or(0)));
         };
         values.evaluate_row(row, |span| pipeline.value(value, span)).unwrap_or_else(|| {
             self.is_incomplete.set(true);

@@ -132,6 +132,13 @@ impl TableSource {
         .await
     }
 
+    async fn query<R: Send + 'static>(
+        &self,
+        work: impl FnOnce(TableSnapshot<'_>) -> Result<R, BlockError> + Send + 'static,
+    ) -> Result<R, QueryError> {
+        self.compute(move |table, rows_max| work(TableSnapshot::new(table, rows_max))).await
+    }
+
     async fn compute<R: Send + 'static>(
         &self,
         work: impl FnOnce(&SpanTable, u32) -> Result<R, BlockError> + Send + 'static,
@@ -161,10 +168,7 @@ impl SpanSource for TableSource {
 
     async fn select(&self, selection: &Arc<TraceSelection>) -> Result<SelectedTraces, QueryError> {
         let (logs, selection) = (self.match_logs(selection).await?, Arc::clone(selection));
-        self.compute(move |table, rows_max| {
-            select(&TableSnapshot::new(table, rows_max).with_logs(logs), &selection)
-        })
-        .await
+        self.query(move |snapshot| select(&snapshot.with_logs(logs), &selection)).await
     }
 
     async fn fetch(&self, ordinals: &[u32]) -> Result<Vec<Trace>, QueryError> {
@@ -247,19 +251,12 @@ impl SpanSource for TableSource {
         options: &RollupOptions,
     ) -> Result<SourceSpanTrees, QueryError> {
         let (ids, options) = (ids.clone(), options.clone());
-        self.compute(move |table, rows_max| {
-            find_span_trees(&TableSnapshot::new(table, rows_max), ids.ids(), &options)
-        })
-        .await
+        self.query(move |snapshot| find_span_trees(&snapshot, ids.ids(), &options)).await
     }
 
     async fn find(&self, ids: &[TraceId]) -> Result<Vec<Option<u32>>, QueryError> {
         let ids = ids.to_vec();
-        self.compute(move |table, rows_max| {
-            let snapshot = TableSnapshot::new(table, rows_max);
-            Ok(ids.iter().map(|id| snapshot.find(id)).collect())
-        })
-        .await
+        self.query(move |snapshot| Ok(ids.iter().map(|id| snapshot.find(id)).collect())).await
     }
 
     async fn has_span_parts(&self) -> Result<bool, QueryError> {
@@ -276,19 +273,13 @@ impl SpanSource for TableSource {
         }
         // This is part of a cut, for which the root has a short timeout.
         let urgent = TableSource { tasks: self.tasks.urgent(), ..self.clone() };
-        urgent
-            .compute(|table, rows_max| {
-                let snapshot = TableSnapshot::new(table, rows_max);
-                let mut ids: Vec<TraceId> = table
-                    .split_traces()
-                    .iter()
-                    .filter_map(|ordinal| snapshot.candidate(*ordinal))
-                    .map(|candidate| candidate.id)
-                    .collect();
-                ids.sort_unstable();
-                Ok(ids)
-            })
-            .await
+        let list = |snapshot: TableSnapshot<'_>| {
+            let split = snapshot.table.split_traces().iter();
+            let mut ids = Vec::from_iter(split.filter_map(|at| Some(snapshot.candidate(*at)?.id)));
+            ids.sort_unstable();
+            Ok(ids)
+        };
+        urgent.query(list).await
     }
 
     async fn rootless_traces(

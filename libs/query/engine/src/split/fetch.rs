@@ -120,53 +120,44 @@ impl QueryEngine {
         ids: &[TraceId],
         projection: Option<&Arc<Projection>>,
     ) -> Result<LeafOutcome<FetchedTraces>, QueryError> {
-        let ids: SplitSet = ids.iter().copied().collect();
-        let meter = QueryMeter::new(&self.limits, sources);
+        let ids: &SplitSet = &ids.iter().copied().collect();
+        let mut meter = QueryMeter::new(&self.limits, sources);
         let mut failed = BTreeMap::new();
         let (mut fragments, mut weights) = (Vec::new(), BTreeMap::new());
         let mut bytes = 0u64;
         let mut reservation = clew_runtime::memory_budget::new_reservation();
-        self.prefetch_filters(sources, &ids).await;
-        {
-            let ids = &ids;
-            let mut fetched = stream::iter(0..sources.len())
-                .map(|at| async move {
-                    (at, fetch_from_source(sources[at].as_ref(), ids, projection).await)
-                })
-                .buffer_unordered(self.limits.sources_at_once.max(1));
-            while let Some((at, traces)) = fetched.next().await {
-                match traces {
-                    Ok((traces, stored)) => {
-                        add_weights(&mut weights, stored);
-                        reservation.grow(traces_bytes(&traces)).await?;
-                        bytes += traces.iter().map(trace_bytes).sum::<u64>();
-                        fragments.extend(traces);
-                    }
-                    Err(error) => {
-                        failed.insert(at, error.into_source_error()?);
-                    }
+        self.prefetch_filters(sources, ids).await;
+        let mut fetched = stream::iter(0..sources.len())
+            .map(|at| async move {
+                (at, fetch_from_source(sources[at].as_ref(), ids, projection).await)
+            })
+            .buffer_unordered(self.limits.sources_at_once.max(1));
+        while let Some((at, traces)) = fetched.next().await {
+            match traces {
+                Ok((traces, stored)) => {
+                    add_weights(&mut weights, stored);
+                    reservation.grow(traces_bytes(&traces)).await?;
+                    bytes += traces.iter().map(trace_bytes).sum::<u64>();
+                    fragments.extend(traces);
                 }
-                let limit = self.limits.fetched_bytes_max;
-                if bytes > limit {
-                    return Err(QueryError::LimitExceeded { what: "bytes of traces", limit });
+                Err(error) => {
+                    failed.insert(at, error.into_source_error()?);
                 }
             }
+            let limit = self.limits.fetched_bytes_max;
+            if bytes > limit {
+                return Err(QueryError::LimitExceeded { what: "bytes of traces", limit });
+            }
         }
-        let mut meter = meter;
+
         meter.record_decoded(&fragments)?;
         let traces = match projection {
             Some(_) => fragments,
             None => self.tasks.compute(move || merge_traces_marking_conflicts(fragments)).await?,
         };
-        Ok(LeafOutcome {
-            response: FetchedTraces {
-                traces,
-                weights,
-                inspected: meter.finish(),
-                ..FetchedTraces::default()
-            },
-            failed: failures(sources, failed),
-        })
+        let response =
+            FetchedTraces { traces, weights, inspected: meter.finish(), ..Default::default() };
+        Ok(LeafOutcome { response, failed: failures(sources, failed) })
     }
 
     /// Reads the filters of more sources at once than may be decoded at once. They rule out most

@@ -156,18 +156,13 @@ impl PipelineCompiler {
     }
 
     fn aggregate(&mut self, aggregate: &ast::Aggregate, label: String) -> CompiledAggregate {
-        let (wrap, expr): (fn(usize) -> AggregateFunction, _) = match aggregate {
-            ast::Aggregate::Count => {
-                return CompiledAggregate {
-                    label: Arc::from(label),
-                    function: AggregateFunction::Count,
-                };
-            }
-            ast::Aggregate::Avg(expr) => (AggregateFunction::Avg, expr),
-            ast::Aggregate::Min(expr) => (AggregateFunction::Min, expr),
-            ast::Aggregate::Max(expr) => (AggregateFunction::Max, expr),
-            ast::Aggregate::Sum(expr) => (AggregateFunction::Sum, expr),
+        let function = match aggregate {
+            ast::Aggregate::Count => AggregateFunction::Count,
+            ast::Aggregate::Avg(expr) => AggregateFunction::Avg(self.value(expr)),
+            ast::Aggregate::Min(expr) => AggregateFunction::Min(self.value(expr)),
+            ast::Aggregate::Max(expr) => AggregateFunction::Max(self.value(expr)),
+            ast::Aggregate::Sum(expr) => AggregateFunction::Sum(self.value(expr)),
         };
-        CompiledAggregate { label: Arc::from(label), function: wrap(self.value(expr)) }
+        CompiledAggregate { label: Arc::from(label), function }
     }
 }

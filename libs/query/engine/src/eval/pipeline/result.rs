@@ -6,15 +6,11 @@ use super::{CompiledStage, SpansetPlan};
 
 /// The filters of which every resulting span passes at least one. `None` if that is unknown.
 pub(super) fn stages_filters(stages: &[CompiledStage]) -> Option<Vec<usize>> {
-    let mut result = None;
-    for stage in stages {
-        match stage {
-            // No stage adds spans, so the filters of an earlier one hold too.
-            CompiledStage::Spansets(spansets) => result = spansets_filters(spansets).or(result),
-            CompiledStage::Scalar(_) | CompiledStage::By { .. } | CompiledStage::Coalesce => {}
-        }
-    }
-    result
+    // No stage adds spans, so the filters of an earlier one hold too.
+    stages.iter().rev().find_map(|stage| match stage {
+        CompiledStage::Spansets(spansets) => spansets_filters(spansets),
+        CompiledStage::Scalar(_) | CompiledStage::By { .. } | CompiledStage::Coalesce => None,
+    })
 }
 
 fn spansets_filters(spansets: &SpansetPlan) -> Option<Vec<usize>> {

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use clew_traceql::EvalError;
 use clew_traceql::ast::GroupFallbacks;
 use clew_traceql::eval::calculate;
+use clew_traceql::series::LabelValue;
 use clew_traceql::value::{Static, compare_any};
 
 use super::aggregate::{ScalarInputs, aggregate};
@@ -224,10 +225,10 @@ fn group_by(
     };
     let mut groups: Vec<Spanset> = Vec::new();
     for set in sets {
-        let mut group_positions: HashMap<String, usize> = HashMap::new();
+        let mut group_positions: HashMap<LabelValue, usize> = HashMap::new();
         for span in &set.spans {
             let value = with_positive_zeros(&value_of(*span)?);
-            let position = match group_positions.entry(group_key(&value)) {
+            let position = match group_positions.entry(LabelValue(value.clone())) {
                 Entry::Occupied(existing) => *existing.get(),
                 Entry::Vacant(new) => {
                     if groups.len() >= SPANSETS_MAX {
@@ -243,12 +244,4 @@ fn group_by(
         }
     }
     Ok(groups)
-}
-
-/// Distinguishes values by type: the integer 1 and the string "1" are two groups.
-fn group_key(value: &Static) -> String {
-    match value {
-        Static::String(text) => format!("s{text}"),
-        other => format!("{}:{other}", other.type_name()),
-    }
 }

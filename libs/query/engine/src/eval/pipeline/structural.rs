@@ -32,29 +32,19 @@ pub(super) fn apply_structural_op(
         return right;
     }
     let structure = trace.structure();
-    match operator.form {
-        StructuralForm::Plain => {
-            let among = RelativeLookup::new(left, operator.relation, structure);
-            right.retain(|span| among.has_relative(*span));
-            right
-        }
-        StructuralForm::Negated => {
-            let among = RelativeLookup::new(left, operator.relation, structure);
-            right.retain(|span| !among.has_relative(*span));
-            right
-        }
-        StructuralForm::Union => {
-            let in_left = RelativeLookup::new(left, operator.relation, structure);
-            let in_right = RelativeLookup::new(&right, inverse(operator.relation), structure);
-            let mut both: Vec<u32> =
-                left.iter().copied().filter(|span| in_right.has_relative(*span)).collect();
-            right.retain(|span| in_left.has_relative(*span));
-            both.append(&mut right);
-            both.sort_unstable();
-            both.dedup();
-            both
-        }
+    let in_left = RelativeLookup::new(left, operator.relation, structure);
+    if operator.form != StructuralForm::Union {
+        let negated = operator.form == StructuralForm::Negated;
+        right.retain(|span| in_left.has_relative(*span) != negated);
+        return right;
     }
+    let in_right = RelativeLookup::new(&right, inverse(operator.relation), structure);
+    let mut both: Vec<u32> =
+        left.iter().copied().filter(|span| in_right.has_relative(*span)).collect();
+    both.extend(right.into_iter().filter(|span| in_left.has_relative(*span)));
+    both.sort_unstable();
+    both.dedup();
+    both
 }
 
 /// Evaluates the operator by walking up from each span in `right`. Returns false if parents cannot

@@ -13,7 +13,7 @@ const TOP: usize = 10;
 pub(crate) struct CompareSelection {
     pub(super) filter: SpanFilter,
     /// The same filter, for an index.
-    pub(super) rows: RowFilter,
+    pub(crate) rows: RowFilter,
     /// If set, only spans that start in this range, including both ends, are selected.
     pub(super) window: Option<(u64, u64)>,
     pub(super) top: usize,
@@ -22,10 +22,6 @@ pub(crate) struct CompareSelection {
 }
 
 impl CompareSelection {
-    pub(crate) const fn rows(&self) -> &RowFilter {
-        &self.rows
-    }
-
     /// `None` if the function is not `compare()`. A `series_max` of 0 sets no limit.
     pub(crate) fn from_function(
         function: &MetricsFunction,

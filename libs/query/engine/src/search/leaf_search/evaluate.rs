@@ -48,7 +48,7 @@ impl LeafSearch<'_> {
             by_source
                 .entry((waiting.source, waiting.is_decided))
                 .or_default()
-                .push(waiting.candidate.ordinal);
+                .push(waiting.ordinal);
         }
         let (search, deadline) = (&*self, self.deadline.map(|it| it.share(BATCH_SHARE)));
         let deadline = deadline.as_ref();

@@ -1,6 +1,8 @@
 //! Evaluates candidates in the order in which they are stored, once a search has turned into a
 //! scan. In the order of the results, nearly every trace is in another page than the one before.
 
+use std::cmp::Reverse;
+
 use super::{BATCH_BYTES_MAX, LeafSearch};
 use crate::QueryError;
 
@@ -19,7 +21,7 @@ impl LeafSearch<'_> {
         let expected = decoded.saturating_mul(limit.saturating_sub(found)) / found.max(1);
         decoded >= DECODED_TRACES_MIN
             && expected.saturating_mul(RANDOM_ACCESS_COST) > self.waiting.len() as u64
-            && self.waiting.peek().is_some_and(|next| !next.is_decided)
+            && self.waiting.peek().is_some_and(|Reverse(next)| !next.is_decided)
     }
 
     /// Evaluates all waiting candidates that can still get into the response.
@@ -29,7 +31,7 @@ impl LeafSearch<'_> {
         // The search releases its own reservation for the candidates first.
         self.reserve_memory(0).await?;
         reservation.grow(size_of_val(rest.as_slice()) as u64).await?;
-        rest.sort_unstable_by_key(|waiting| (waiting.source, waiting.candidate.ordinal));
+        rest.sort_unstable_by_key(|Reverse(waiting)| (waiting.source, waiting.ordinal));
         let (limits, mut rest) = (&self.engine.limits, rest.into_iter().peekable());
         while rest.peek().is_some() {
             let threshold = self.threshold_rank();
@@ -37,11 +39,11 @@ impl LeafSearch<'_> {
             while batch.len() < limits.batch_traces_max.max(1)
                 && spans < limits.batch_spans_max.max(1)
                 && bytes < BATCH_BYTES_MAX
-                && let Some(next) = rest.next()
+                && let Some(Reverse(next)) = rest.next()
             {
                 let is_beaten = threshold.as_ref().is_some_and(|last| next.rank() >= *last);
                 if !is_beaten && !self.failed.contains_key(&next.source) {
-                    spans += u64::from(next.candidate.spans);
+                    spans += u64::from(next.spans);
                     bytes = bytes.saturating_add(self.candidate_bytes(&next));
                     batch.push(next);
                 }
