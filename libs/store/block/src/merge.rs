@@ -56,7 +56,7 @@ pub(crate) enum MergedSpans {
     Stored(StoredTrace),
 }
 
-/// A trace that lies entirely in one page of one input.
+/// The spans of a trace in one page of one input.
 #[derive(Debug, Clone)]
 pub(crate) struct StoredTrace {
     /// The index of the input block.
@@ -151,15 +151,7 @@ struct MergeInput {
 #[derive(Debug)]
 struct TraceInProgress {
     id: TraceId,
-    fragments: Vec<PageFragment>,
-}
-
-/// The spans of one trace in one page.
-#[derive(Debug)]
-struct PageFragment {
-    input: usize,
-    page: Arc<SpanPage>,
-    part: usize,
+    fragments: Vec<StoredTrace>,
 }
 
 impl MergeInput {
@@ -266,8 +258,8 @@ impl BlockMerger {
         for (at, input) in self.inputs.iter_mut().enumerate() {
             let Some(page) = &input.page else { continue };
             while let Some((_, part)) = input.parts.front().filter(|(id, _)| *id == current.id) {
-                let fragment = PageFragment { input: at, page: Arc::clone(page), part: *part };
-                current.fragments.push(fragment);
+                let (page, records) = (Arc::clone(page), Arc::clone(input.block.records()));
+                current.fragments.push(StoredTrace { input: at, page, part: *part, records });
                 input.parts.pop_front();
             }
         }
@@ -279,24 +271,19 @@ impl BlockMerger {
         current: TraceInProgress,
     ) -> Result<Option<MergedTrace>, MergeInputError> {
         let TraceInProgress { id, mut fragments } = current;
-        let marked = |part: &PageFragment| self.inputs[part.input].block.split_ids().contains(&id);
+        let marked = |part: &StoredTrace| self.inputs[part.input].block.split_ids().contains(&id);
         let split = fragments.iter().any(marked);
         if fragments.len() > 1 {
             return self.join(id, fragments, split);
         }
-        let Some(PageFragment { input, page, part }) = fragments.pop() else { return Ok(None) };
-        let spans = page.part_len(part);
-        let records = Arc::clone(self.inputs[input].block.records());
-        let content = MergedSpans::Stored(StoredTrace { input, page, part, records });
-        let input_fragments = Vec::new();
-        Ok(Some(MergedTrace {
+        Ok(fragments.pop().map(|stored| MergedTrace {
             id,
-            spans,
+            spans: stored.page.part_len(stored.part),
             split,
             fragments: 1,
             duplicates: 0,
-            input_fragments,
-            content,
+            input_fragments: Vec::new(),
+            content: MergedSpans::Stored(stored),
         }))
     }
 
@@ -304,7 +291,7 @@ impl BlockMerger {
     fn join(
         &mut self,
         id: TraceId,
-        fragments: Vec<PageFragment>,
+        fragments: Vec<StoredTrace>,
         split: bool,
     ) -> Result<Option<MergedTrace>, MergeInputError> {
         let mut inputs: Vec<usize> = fragments.iter().map(|fragment| fragment.input).collect();
@@ -313,9 +300,8 @@ impl BlockMerger {
         let mut traces = Vec::with_capacity(fragments.len());
         let mut input_fragments: Vec<(usize, Trace)> = Vec::new();
         let mut input_spans = 0;
-        for PageFragment { input: at, page, part } in fragments {
-            let MergeInput { block, cursor, .. } = &mut self.inputs[at];
-            let spans = page.trace_part(part, cursor, block.records());
+        for StoredTrace { input: at, page, part, records } in fragments {
+            let spans = page.trace_part(part, &mut self.inputs[at].cursor, &records);
             let spans = spans.map_err(|error| MergeInputError { input: at, error })?;
             input_spans += spans.len();
             if self.reports_fragments {

@@ -131,7 +131,6 @@ pub(crate) fn visit_tag_values(
     within: Option<&RowSet>,
     sink: &mut TagValueSink<'_>,
 ) -> Result<TagValuesEnd, BlockError> {
-    let scope_at = |ordinal| ScopeView::parse(source.record_message(RecordKind::Scope, ordinal));
     let key = match field {
         ScopedField::Attribute(
             scope @ (AttributeScope::Resource | AttributeScope::Instrumentation),
@@ -158,15 +157,13 @@ pub(crate) fn visit_tag_values(
         ScopedField::Intrinsic(Intrinsic::Kind) => Some(intrinsic::KIND),
         ScopedField::Intrinsic(Intrinsic::StatusMessage) => Some(intrinsic::STATUS_MESSAGE),
         ScopedField::Intrinsic(Intrinsic::EventName) => Some(intrinsic::EVENT_NAME),
-        ScopedField::Intrinsic(Intrinsic::InstrumentationName) => {
+        ScopedField::Intrinsic(
+            Intrinsic::InstrumentationName | Intrinsic::InstrumentationVersion,
+        ) => {
+            let is_name = *field == ScopedField::Intrinsic(Intrinsic::InstrumentationName);
             return record_values(source, RecordKind::Scope, within, sink, &|ordinal, put| {
-                put(code::STRING, scope_at(ordinal)?.name.as_bytes());
-                Ok(())
-            });
-        }
-        ScopedField::Intrinsic(Intrinsic::InstrumentationVersion) => {
-            return record_values(source, RecordKind::Scope, within, sink, &|ordinal, put| {
-                put(code::STRING, scope_at(ordinal)?.version.as_bytes());
+                let scope = ScopeView::parse(source.record_message(RecordKind::Scope, ordinal))?;
+                put(code::STRING, if is_name { scope.name } else { scope.version }.as_bytes());
                 Ok(())
             });
         }
@@ -322,10 +319,8 @@ fn visit_root_values(
         }
         ControlFlow::Continue(())
     })?;
-    for (value, rows) in found {
-        if sink(IndexedTagValue { value: Static::String(value.into()), rows }).is_break() {
-            return Ok(TagValuesEnd { stopped: true, ..TagValuesEnd::default() });
-        }
-    }
-    Ok(TagValuesEnd::default())
+    let mut values = found
+        .into_iter()
+        .map(|(text, rows)| IndexedTagValue { value: Static::String(text.into()), rows });
+    Ok(TagValuesEnd { stopped: values.try_for_each(sink).is_break(), ..TagValuesEnd::default() })
 }

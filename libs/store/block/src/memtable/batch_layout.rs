@@ -26,33 +26,28 @@ pub(super) struct BatchedSpan {
     pub(super) record_bytes: u32,
 }
 
-/// All spans of a buffer.
-#[derive(Debug, Default)]
-pub(super) struct BatchLayout<'a> {
-    pub(super) frames: Vec<ResourceScopeRef<'a>>,
-    pub(super) spans: Vec<BatchedSpan>,
-}
-
-/// Locates the spans, resources and scopes in an encoded `TracesData`.
+/// Locates the resources and scopes, and the spans, in an encoded `TracesData`.
 ///
 /// # Errors
 /// [`WireError`] when a message that holds spans is damaged.
-pub(super) fn read_batch_layout(body: &[u8]) -> Result<BatchLayout<'_>, WireError> {
-    let mut frames = BatchLayout::default();
+pub(super) fn read_batch_layout(
+    body: &[u8],
+) -> Result<(Vec<ResourceScopeRef<'_>>, Vec<BatchedSpan>), WireError> {
+    let (mut frames, mut spans) = (Vec::new(), Vec::new());
     for resource_spans in messages(body, RESOURCES) {
         let raw = resource_spans?;
         let (resource, resource_schema_url) = read_envelope(raw)?;
         for scope_spans in messages(raw, CHILDREN) {
             let raw = scope_spans?;
             let (scope, scope_schema_url) = read_envelope(raw)?;
-            let frame = frames.frames.len();
-            let spans_before = frames.spans.len();
+            let frame = frames.len();
+            let spans_before = spans.len();
             for span in messages(raw, CHILDREN) {
                 let bytes = range_in(body, span?);
-                frames.spans.push(BatchedSpan { bytes, frame, envelope_bytes: 0, record_bytes: 0 });
+                spans.push(BatchedSpan { bytes, frame, envelope_bytes: 0, record_bytes: 0 });
             }
-            if frames.spans.len() > spans_before {
-                frames.frames.push(ResourceScopeRef {
+            if spans.len() > spans_before {
+                frames.push(ResourceScopeRef {
                     resource: resource.clone(),
                     resource_schema_url,
                     scope,
@@ -61,7 +56,7 @@ pub(super) fn read_batch_layout(body: &[u8]) -> Result<BatchLayout<'_>, WireErro
             }
         }
     }
-    Ok(frames)
+    Ok((frames, spans))
 }
 
 /// Returns the resource or scope message and the schema URL. Repeated occurrences of the message
@@ -106,10 +101,10 @@ mod tests {
         let scope = nested(&[(2, b"first"), (1, b"sc"), (3, b"su"), (2, b"second"), (1, b"ope")]);
         let resource = nested(&[(3, b"ru"), (2, &scope), (1, b"res")]);
         let body = nested(&[(1, &resource)]);
-        let frames = read_batch_layout(&body).unwrap();
-        let spans: Vec<_> = frames.spans.iter().map(|span| &body[span.bytes.clone()]).collect();
+        let (frames, spans) = read_batch_layout(&body).unwrap();
+        let spans: Vec<_> = spans.iter().map(|span| &body[span.bytes.clone()]).collect();
         assert_eq!(spans, [&b"first"[..], b"second"]);
-        let frame = &frames.frames[0];
+        let frame = &frames[0];
         assert_eq!((&frame.resource[..], frame.resource_schema_url), (&b"res"[..], "ru"));
         assert_eq!((&frame.scope[..], frame.scope_schema_url), (&b"scope"[..], "su"));
     }
@@ -118,8 +113,8 @@ mod tests {
     fn scopes_without_spans_leave_no_frame() {
         let resource = nested(&[(2, &nested(&[(1, b"x")])), (2, &nested(&[(2, b"span")]))]);
         let body = nested(&[(1, &resource)]);
-        let frames = read_batch_layout(&body).unwrap();
-        assert_eq!((frames.frames.len(), frames.spans[0].frame), (1, 0));
+        let (frames, spans) = read_batch_layout(&body).unwrap();
+        assert_eq!((frames.len(), spans[0].frame), (1, 0));
     }
 
     #[test]

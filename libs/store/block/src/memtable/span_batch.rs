@@ -5,7 +5,7 @@ use std::rc::Rc;
 use clew_model::TraceId;
 use clew_model::otlp::view::last_field;
 
-use super::batch_layout::{BatchLayout, BatchedSpan, ResourceScopeRef, read_batch_layout};
+use super::batch_layout::{BatchedSpan, ResourceScopeRef, read_batch_layout};
 use super::usage::FilteredLogUsage;
 use crate::encoding::hash::table_hash;
 use crate::error::BlockError;
@@ -32,7 +32,7 @@ impl<'a> SpanBatch<'a> {
     /// # Errors
     /// [`BlockError::NotOtlp`] when the bytes cannot be split into spans.
     pub fn parse(body: &'a [u8]) -> Result<SpanBatch<'a>, BlockError> {
-        let BatchLayout { frames, spans } = read_batch_layout(body)?;
+        let (frames, spans) = read_batch_layout(body)?;
         Ok(SpanBatch {
             body,
             frames: Rc::new(frames),

@@ -8,6 +8,7 @@ use hashbrown::HashTable;
 
 use self::interned::ShapeMapping;
 use super::PageSections;
+use super::assemble::PageTraceRows;
 use super::interned::StoredSpan;
 use super::shapes::{ColumnType, ShapeField, SpanShapes, SpanShapesBuilder};
 use super::shred::{ColumnarFields, ShreddedSpan, ShreddedValue};
@@ -58,21 +59,13 @@ enum FieldColumnBuffer {
     Ints(Vec<i64>),
 }
 
-/// A trace of the current page.
-#[derive(Debug)]
-struct PageTraceEntry {
-    id: TraceId,
-    start: u64,
-    rows: u32,
-}
-
 /// The current page.
 #[derive(Debug, Default)]
 struct OpenPage {
     /// First trace, row and trace ordinal; none while the page is empty.
     first: Option<(TraceId, u32, u32)>,
     raw_length: usize,
-    parts: Vec<PageTraceEntry>,
+    parts: Vec<PageTraceRows>,
     /// Each row's shape and scope.
     shapes: Vec<u32>,
     scopes: Vec<i64>,
@@ -144,11 +137,8 @@ impl PagesWriter {
             self.flush()?;
         }
         self.open.first.get_or_insert((trace.id, trace.first_row, trace.ordinal));
-        self.open.parts.push(PageTraceEntry {
-            id: trace.id,
-            start: trace.start,
-            rows: to_u32(rows),
-        });
+        let rows = trace.first_row..trace.first_row + to_u32(rows);
+        self.open.parts.push(PageTraceRows { id: trace.id, start: trace.start, rows });
         self.open.raw_length += size;
         Ok(to_u32(self.entries.len()))
     }
@@ -378,7 +368,7 @@ impl OpenPage {
         for part in &self.parts {
             out.plain.extend_from_slice(&part.id.0);
             put_varint(&mut out.codes, part.start - base);
-            put_varint(&mut out.codes, u64::from(part.rows));
+            put_varint(&mut out.codes, part.rows.len() as u64);
         }
         let rows: Vec<i64> = self.shapes.iter().map(|shape| i64::from(*shape)).collect();
         write_ints(&rows, out);

@@ -99,35 +99,23 @@ impl CopiedValue<'_> {
         let step = self.step;
         let strings = self.page.strings(step.from)?;
         let value = resolve_bytes(strings, self.value, self.buffer)?;
-        match (indexed.filter(|_| step.key != NONE), step.encoding) {
-            (None, _) => {}
-            (_, FieldEncoding::StatusMessage) if value.is_empty() => {}
-            (Some((row, terms)), FieldEncoding::Other) => put_other(terms, step.key, value, row)?,
-            (Some((row, terms)), FieldEncoding::TraceState) => {
+        let Some((row, terms)) = indexed.filter(|_| step.key != NONE) else {
+            pages.put_bytes(step.to, value);
+            return Ok(());
+        };
+        match step.encoding {
+            FieldEncoding::StatusMessage if value.is_empty() => {}
+            FieldEncoding::Other => put_other(terms, step.key, value, row)?,
+            FieldEncoding::TraceState => {
                 if let Some(weight) = std::str::from_utf8(value).ok().and_then(weight_term) {
                     terms.add_scalar(step.key, weight, row);
                 }
             }
-            (Some((row, terms)), _) => {
-                terms.add_key_row(step.key, row);
-                match cached_term(self.dictionary, strings.distinct_count(), self.value) {
-                    Some(DictionaryValueInfo { term, is_unique_value }) if *term != NONE => {
-                        terms.add_term_row(*term, row);
-                        if *is_unique_value {
-                            pages.put_term(step.to, *term, || value);
-                            return Ok(());
-                        }
-                    }
-                    _ if !is_utf8(value) => return Err(WireError::NotUtf8(1).into()),
-                    cached => {
-                        let (code, bytes) = text_term(value);
-                        if let (Some(cached), Some(term)) =
-                            (cached, terms.add(step.key, code, &bytes, row))
-                        {
-                            *cached =
-                                DictionaryValueInfo { term, is_unique_value: code == code::STRING };
-                        }
-                    }
+            _ => {
+                let cached = cached_term(self.dictionary, strings.distinct_count(), self.value);
+                if let Some(term) = index_text(terms, step.key, value, row, cached)? {
+                    pages.put_term(step.to, term, || value);
+                    return Ok(());
                 }
             }
         }
@@ -166,6 +154,30 @@ impl CopiedValue<'_> {
         }
         Ok(())
     }
+}
+
+/// Indexes a text. Returns its term if that was cached, and stands for no other value.
+#[inline]
+fn index_text(
+    terms: &mut TermStore,
+    key: KeyOrdinal,
+    text: &[u8],
+    row: u32,
+    cached: Option<&mut DictionaryValueInfo>,
+) -> Result<Option<TermOrdinal>, BlockError> {
+    terms.add_key_row(key, row);
+    if let Some(known) = cached.as_deref().filter(|known| known.term != NONE) {
+        terms.add_term_row(known.term, row);
+        return Ok(known.is_unique_value.then_some(known.term));
+    }
+    if !is_utf8(text) {
+        return Err(WireError::NotUtf8(1).into());
+    }
+    let (code, bytes) = text_term(text);
+    if let (Some(cached), Some(term)) = (cached, terms.add(key, code, &bytes, row)) {
+        *cached = DictionaryValueInfo { term, is_unique_value: code == code::STRING };
+    }
+    Ok(None)
 }
 
 /// Indexes an attribute by its encoded `AnyValue`.
