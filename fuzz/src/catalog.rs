@@ -3,8 +3,8 @@
 use std::sync::LazyLock;
 
 use clew_catalog::{
-    BucketMarker, CatalogBackup, CatalogCommand, CatalogState, CatalogView, ClusterMembers,
-    CommandOutcome, JobSpec, ObjectKey, ObjectMeta, Timeline, Topology, decode_changes,
+    BucketMarker, CatalogBackup, CatalogCommand, CatalogState, CatalogView, CommandOutcome,
+    JobSpec, ObjectKey, ObjectMeta, Timeline, Topology, ViewDelta,
 };
 use clew_model::UnixNanos;
 
@@ -21,9 +21,9 @@ const COMMANDS: [&str; 4] = [
 
 pub(crate) fn check(data: &[u8]) {
     let _ = (CatalogBackup::decode(data), BucketMarker::decode(data), JobSpec::decode(data));
-    let _ = (ClusterMembers::decode(data), ObjectMeta::decode(data), CommandOutcome::decode(data));
+    let _ = (ObjectMeta::decode(data), CommandOutcome::decode(data));
     let _ = (Timeline::decode(data), Topology::decode(data), CatalogView::decode(data));
-    let _ = (decode_changes(data), ObjectKey::parse(&String::from_utf8_lossy(data)));
+    let _ = (ViewDelta::decode(data), ObjectKey::parse(&String::from_utf8_lossy(data)));
     if let Ok(state) = CatalogState::decode(data) {
         check_snapshot(&state);
     }

@@ -1,17 +1,9 @@
 //! The latest changes of the catalog, so that readers can follow it without fetching it again.
 
 use std::collections::VecDeque;
-use std::sync::Arc;
 
-use clew_model::TenantId;
-
-use crate::deletion::Deletion;
 use crate::evidence::{EvidenceKey, EvidenceObject};
-use crate::gap::DataGap;
-use crate::generation::Generation;
 use crate::key::ObjectKey;
-use crate::object::{ObjectMeta, QuarantinedBlock};
-use crate::shard::ShardView;
 
 /// How many changes are remembered.
 const CHANGES_MAX: usize = 8_192;
@@ -20,38 +12,29 @@ const CHANGES_MAX: usize = 8_192;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CatalogChange {
     /// The revision that made it.
-    pub revision: u64,
-    pub kind: ChangeKind,
+    pub(crate) revision: u64,
+    pub(crate) kind: ChangeKind,
 }
 
-/// The payload of a [`CatalogChange`].
+/// What a [`CatalogChange`] concerns.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum ChangeKind {
-    /// A flushed object was registered, and its shard's watermark moved to its end.
-    ObjectAdded(Arc<ObjectMeta>),
-    /// A block was found damaged.
-    BlockQuarantined(QuarantinedBlock),
-    /// A quarantined block turned out to be intact, and is read again.
-    QuarantineLifted { object: Arc<ObjectMeta>, tenant: TenantId },
-    /// A shard's log was opened; a previous incarnation is closed.
-    ShardOpened(ShardView),
-    /// The shard map has a new generation.
-    GenerationAdded(Generation),
-    /// Objects were removed, added, or got new metadata.
-    ObjectsReplaced {
-        /// Objects that are no longer read.
-        gone: Vec<ObjectKey>,
-        /// Objects that are new or whose metadata changed.
-        added: Vec<Arc<ObjectMeta>>,
-    },
-    /// A deletion was requested, updated or completed.
-    DeletionChanged(Arc<Deletion>),
-    /// The new list of all data gaps.
-    GapsChanged(Vec<DataGap>),
-    /// An object of evidence became live.
-    EvidenceAdded(EvidenceObject),
-    /// An object of evidence is no longer read.
-    EvidenceRemoved(EvidenceKey),
+pub(crate) enum ChangeKind {
+    /// These objects were added, removed or got new metadata, or the quarantine of one of their
+    /// blocks began or ended.
+    Objects(Vec<ObjectKey>),
+    Evidence(EvidenceChange),
+    /// The shards, the map generations, the deletions or the data gaps. Every delta has all of
+    /// them, so it only matters that there was a change.
+    Other,
+}
+
+/// A change of the evidence in a view.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum EvidenceChange {
+    /// The object became live.
+    Added(EvidenceObject),
+    /// The object is no longer read.
+    Removed(EvidenceKey),
 }
 
 /// A bounded list of changes, ascending by revision.
@@ -88,19 +71,13 @@ impl ChangeLog {
 
 #[cfg(test)]
 mod tests {
-    use clew_ring::ShardId;
-
     use super::*;
-    use crate::ids::{Incarnation, LogPosition};
 
     #[test]
     fn evicted_changes_are_reported_as_unavailable() {
         let mut log = ChangeLog::starting_after(10);
-        let watermark = LogPosition::default();
-        let (shard, incarnation) = (ShardId(0), Incarnation(1));
-        let shard = ShardView { shard, incarnation, watermark, replicas: vec![] };
         for revision in 11..=10 + 2 * CHANGES_MAX as u64 {
-            log.push(CatalogChange { revision, kind: ChangeKind::ShardOpened(shard.clone()) });
+            log.push(CatalogChange { revision, kind: ChangeKind::Other });
         }
         let floor = 10 + CHANGES_MAX as u64;
         assert_eq!(log.since(floor - 1), None);

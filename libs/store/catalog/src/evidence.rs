@@ -26,7 +26,7 @@ use clew_model::hash::hash;
 use clew_model::{TenantId, TraceId, UnixNanos};
 
 pub use self::key::{EvidenceKey, EvidenceSubject};
-use crate::changes::ChangeKind;
+use crate::changes::EvidenceChange;
 use crate::ids::DeletionId;
 
 /// After this time, an upload counts as abandoned. Its writer gives up much earlier.
@@ -221,11 +221,10 @@ impl EvidenceIndex {
         }
     }
 
-    pub(crate) fn apply(&mut self, change: &ChangeKind) {
+    pub(crate) fn apply(&mut self, change: &EvidenceChange) {
         match change {
-            ChangeKind::EvidenceAdded(object) => self.insert(object.clone()),
-            ChangeKind::EvidenceRemoved(key) => self.remove(key),
-            _ => {}
+            EvidenceChange::Added(object) => self.insert(object.clone()),
+            EvidenceChange::Removed(key) => self.remove(key),
         }
     }
 }

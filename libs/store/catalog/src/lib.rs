@@ -67,7 +67,7 @@ mod wire;
 
 pub use backup::{BACKUP_HEAD_BYTES, BackupKey, BackupSummary, CatalogBackup};
 pub use bucket_marker::BucketMarker;
-pub use changes::{CatalogChange, ChangeKind};
+pub use changes::CatalogChange;
 pub use clew_ring::{MapGeneration, MapShard, NodeId, ShardId, ShardMap};
 pub use clocks::{CLOCKS_APART_MAX, agreed_time};
 pub use command::{
@@ -137,6 +137,5 @@ pub use state::{
 };
 pub use timeline::{AgeSource, Timeline};
 pub use topology::{SharedTopology, Topology};
-pub use view::{CatalogView, ClusterMembers};
+pub use view::CatalogView;
 pub use view_transfer::ViewDelta;
-pub use wire::view::{decode_changes, encode_changes};

@@ -1,4 +1,4 @@
-//! The catalog without consensus: the real state machine behind a lock, for one process and tests.
+//! The catalog without consensus: the real state machine behind a lock, for tests.
 
 use std::sync::Arc;
 
@@ -26,11 +26,6 @@ impl MemoryCatalog {
     /// An empty catalog.
     pub fn new() -> MemoryCatalog {
         MemoryCatalog::default()
-    }
-
-    /// A catalog that continues from `state`.
-    pub fn with_state(state: CatalogState) -> MemoryCatalog {
-        MemoryCatalog { state: Arc::new(Mutex::new(state)) }
     }
 
     /// Proposes a request as of time `at`, through the same bytes as a replicated catalog.

@@ -12,7 +12,6 @@ use crate::gap::DataGap;
 use crate::generation::{Generation, build_shard_map};
 use crate::ids::{ClusterId, DeletionId};
 use crate::key::ObjectKey;
-use crate::member::{NodeInfo, ReplicaInfo};
 use crate::object::{ObjectMeta, QuarantinedBlock, TenantBlock};
 use crate::object_map::ObjectMap;
 use crate::shard::ShardView;
@@ -43,18 +42,6 @@ pub struct CatalogView {
     pub map_guessed: bool,
     /// The live copies of traces and texts of incidents.
     pub evidence: EvidenceIndex,
-}
-
-/// The nodes and the replicas on their disks, at one revision.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct ClusterMembers {
-    pub revision: u64,
-    /// The latest timestamp in the catalog.
-    pub now: UnixNanos,
-    /// The nodes that ever registered, by name.
-    pub nodes: Vec<NodeInfo>,
-    /// The replicas ever issued.
-    pub replicas: Vec<ReplicaInfo>,
 }
 
 impl CatalogState {
@@ -104,16 +91,6 @@ impl CatalogState {
             evidence: self.evidence.filtered(covered),
             scope,
             objects: TenantObjects::new(),
-        }
-    }
-
-    /// The nodes and replicas.
-    pub fn members(&self) -> ClusterMembers {
-        ClusterMembers {
-            revision: self.revision,
-            now: self.now,
-            nodes: self.nodes.values().cloned().collect(),
-            replicas: self.replicas.values().cloned().collect(),
         }
     }
 }

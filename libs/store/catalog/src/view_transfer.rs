@@ -10,7 +10,7 @@ use std::sync::Arc;
 use clew_model::TenantId;
 use clew_ring::ShardId;
 
-use crate::changes::ChangeKind;
+use crate::changes::{ChangeKind, EvidenceChange};
 use crate::evidence::{EvidenceIndex, EvidenceObject};
 use crate::key::ObjectKey;
 use crate::object::ObjectMeta;
@@ -25,7 +25,7 @@ pub struct ViewDelta {
     /// The present view, without the objects that have not changed, and without evidence.
     pub(crate) view: CatalogView,
     /// The changes of its evidence, oldest first.
-    pub(crate) evidence: Vec<ChangeKind>,
+    pub(crate) evidence: Vec<EvidenceChange>,
 }
 
 impl CatalogState {
@@ -73,25 +73,15 @@ impl CatalogState {
         let (mut changed, mut evidence) = (BTreeSet::new(), Vec::new());
         for change in self.changes_since(revision)? {
             match change.kind {
-                ChangeKind::ObjectAdded(object) | ChangeKind::QuarantineLifted { object, .. } => {
-                    changed.insert(object.key);
-                }
-                ChangeKind::BlockQuarantined(block) => {
-                    changed.insert(block.object);
-                }
-                ChangeKind::ObjectsReplaced { gone, added } => {
-                    changed.extend(gone.into_iter().chain(added.iter().map(|object| object.key)));
-                }
-                ChangeKind::EvidenceAdded(EvidenceObject { ref key, .. })
-                | ChangeKind::EvidenceRemoved(ref key) => {
+                ChangeKind::Objects(keys) => changed.extend(keys),
+                ChangeKind::Evidence(change) => {
+                    let (EvidenceChange::Added(EvidenceObject { key, .. })
+                    | EvidenceChange::Removed(key)) = &change;
                     if view.covers(&key.tenant) {
-                        evidence.push(change.kind);
+                        evidence.push(change);
                     }
                 }
-                ChangeKind::ShardOpened(_)
-                | ChangeKind::GenerationAdded(_)
-                | ChangeKind::DeletionChanged(_)
-                | ChangeKind::GapsChanged(_) => {}
+                ChangeKind::Other => {}
             }
         }
         changed.retain(|key| shard.is_none_or(|shard| key.shard() == shard));

@@ -27,11 +27,12 @@ impl TestCluster {
     fn new(shards: u32) -> TestCluster {
         let mut cluster =
             TestCluster { state: CatalogState::new(), alive: BTreeSet::new(), most_moves: 0 };
-        cluster.apply(CatalogCommand::CreateCluster(CreateCluster {
-            cluster: ClusterId([1; 16]),
-            shard_count: shards,
-        }));
+        cluster.propose(CreateCluster { cluster: ClusterId([1; 16]), shard_count: shards });
         cluster
+    }
+
+    fn propose(&mut self, request: impl CatalogRequest) {
+        self.apply(request.into_command());
     }
 
     fn apply(&mut self, command: CatalogCommand) {
@@ -41,19 +42,15 @@ impl TestCluster {
     }
 
     fn join(&mut self, name: u8, disk: u8, zone: &str) {
-        self.apply(CatalogCommand::RegisterNode(RegisterNode {
+        self.propose(RegisterNode {
             node: node(name),
             addr: format!("10.0.0.{name}:9095"),
             zone: zone.to_owned(),
             capacity: 1,
             roles: RoleSet::ALL,
             features: FeatureRange::default(),
-        }));
-        self.apply(CatalogCommand::IssueReplicaId(IssueReplicaId {
-            disk: DiskId([disk; 16]),
-            node: node(name),
-            holds: None,
-        }));
+        });
+        self.propose(IssueReplicaId { disk: DiskId([disk; 16]), node: node(name), holds: None });
         self.alive.insert(node(name));
     }
 
@@ -92,12 +89,12 @@ impl TestCluster {
                 learners: Vec::new(),
             };
             let (shard, incarnation) = (placement.shard, placement.incarnation);
-            self.apply(CatalogCommand::ReportLeadership(ReportLeadership {
+            self.propose(ReportLeadership {
                 shard,
                 incarnation,
                 lead,
                 flushed: LogPosition::default(),
-            }));
+            });
         }
     }
 
@@ -170,7 +167,7 @@ fn a_few_shards_move_at_a_time_when_nodes_join_and_drain() {
     }
     for name in [4, 5] {
         let state = NodeState::Draining;
-        cluster.apply(CatalogCommand::SetNodeState(SetNodeState { node: node(name), state }));
+        cluster.propose(SetNodeState { node: node(name), state });
     }
     cluster.settle();
     for shard in cluster.shards() {
@@ -218,7 +215,7 @@ fn a_move_to_a_node_that_dies_is_planned_anew() {
     cluster.settle();
     (4..=9).for_each(|name| cluster.join(name, name, ""));
     let state = NodeState::Draining;
-    cluster.apply(CatalogCommand::SetNodeState(SetNodeState { node: node(3), state }));
+    cluster.propose(SetNodeState { node: node(3), state });
     let commands = plan_placements(&cluster.state.topology(), &cluster.alive);
     let [CatalogCommand::PlaceShard(first)] = &commands[..] else { panic!("{commands:?}") };
     let target = *first.to.iter().find(|r| !first.from.contains(r)).unwrap();

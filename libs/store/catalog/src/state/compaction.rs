@@ -151,17 +151,16 @@ impl CatalogState {
         let data_at = inputs.iter().filter_map(|key| self.objects.get(key)).map(|o| o.data_at);
         let data_at = data_at.max().unwrap_or_default();
         self.end_job(id);
-        let mut gone = Vec::new();
-        let mut added = Vec::new();
+        let mut changed = Vec::new();
         for key in inputs {
             self.failures.remove(&key);
             if !kept.contains(&key) {
                 self.mark_dead(&key);
-                gone.push(key);
+                changed.push(key);
             } else if let Some(object) = self.objects.get(&key).cloned() {
                 let mut clean = ObjectMeta { revision: id.0, ..ObjectMeta::clone(&object) };
                 clean.record_orphan_check(orphan_check);
-                added.push(self.insert_object(clean));
+                changed.push(self.insert_object(clean).key);
                 self.record_sampled(key, sampled);
             }
         }
@@ -180,10 +179,10 @@ impl CatalogState {
                 self.dead.insert(object.key, DeadObject { object, at: self.now });
             } else {
                 self.record_sampled(object.key, sampled);
-                added.push(self.insert_object(object));
+                changed.push(self.insert_object(object).key);
             }
         }
-        self.record_change(ChangeKind::ObjectsReplaced { gone, added });
+        self.record_change(ChangeKind::Objects(changed));
         self.count_removed(&removed);
         self.finished.push_back(id);
         while self.finished.len() > FINISHED_MAX {
@@ -203,8 +202,9 @@ impl CatalogState {
     fn commit_without_lease(&mut self, job: JobId, outputs: Vec<ObjectMeta>) -> CommandOutcome {
         let (created_at, revision) = (self.now, job.0);
         let live = |object| ObjectMeta { created_at, data_at: created_at, revision, ..object };
-        let added = outputs.into_iter().map(|object| self.insert_object(live(object))).collect();
-        self.record_change(ChangeKind::ObjectsReplaced { gone: Vec::new(), added });
+        let added =
+            outputs.into_iter().map(|object| self.insert_object(live(object)).key).collect();
+        self.record_change(ChangeKind::Objects(added));
         self.finished.push_back(job);
         CommandOutcome::Job(JobOutcome::Committed)
     }
@@ -294,9 +294,7 @@ impl CatalogState {
             return;
         }
         self.dropped_at = self.revision;
-        let added = keys.iter().filter_map(|key| self.objects.get(key)).cloned().collect();
-        let gone = keys.into_iter().filter(|key| !self.objects.contains_key(key)).collect();
-        self.record_change(ChangeKind::ObjectsReplaced { gone, added });
+        self.record_change(ChangeKind::Objects(keys.into_iter().collect()));
     }
 
     /// Takes a tenant's block out of an object; the object dies with its last block.

@@ -76,15 +76,13 @@ impl CatalogState {
     /// Earlier releases recorded queries with their values, which are often the very data that was
     /// to be deleted.
     pub(super) fn erase_deletion_queries(&mut self) {
-        let mut pending = Vec::new();
+        let mut is_visible = false;
         for deletion in self.deletions.values_mut().filter(|record| !record.query.is_empty()) {
             Arc::make_mut(deletion).query = String::new();
-            if deletion.done_at.is_none() {
-                pending.push(Arc::clone(deletion));
-            }
+            is_visible |= deletion.done_at.is_none();
         }
-        for deletion in pending {
-            self.record_change(ChangeKind::DeletionChanged(deletion));
+        if is_visible {
+            self.record_change(ChangeKind::Other);
         }
     }
 
@@ -168,9 +166,8 @@ impl CatalogState {
         if deletes_names && may_be_in_backups {
             self.deletions_in_backups.push(id);
         }
-        let deletion = Arc::new(deletion);
-        self.deletions.insert(id, Arc::clone(&deletion));
-        self.record_change(ChangeKind::DeletionChanged(deletion));
+        self.deletions.insert(id, Arc::new(deletion));
+        self.record_change(ChangeKind::Other);
         while self.deletions.len() > RECORDS_MAX {
             let oldest = self.deletions.values().find(|record| record.done_at.is_some());
             let Some(oldest) = oldest.map(|record| record.id) else { break };
@@ -219,8 +216,7 @@ impl CatalogState {
                     DeletionScope::Series(hashes) => *hashes = Arc::from([]),
                     DeletionScope::Tenant => {}
                 }
-                let record = Arc::clone(shared);
-                self.record_change(ChangeKind::DeletionChanged(record));
+                self.record_change(ChangeKind::Other);
             }
         }
     }

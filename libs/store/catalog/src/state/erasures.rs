@@ -83,8 +83,7 @@ impl CatalogState {
             if awaited.is_empty() {
                 let record = Arc::make_mut(shared);
                 (record.erasure, record.done_at) = (None, Some(self.now));
-                let record = Arc::clone(shared);
-                self.record_change(ChangeKind::DeletionChanged(record));
+                self.record_change(ChangeKind::Other);
                 self.topology_revision = self.revision;
             }
         }

@@ -6,7 +6,7 @@ use std::mem::discriminant;
 use clew_model::{TenantId, inject_bug};
 
 use super::{CatalogState, ObjectLiveness};
-use crate::changes::ChangeKind;
+use crate::changes::{ChangeKind, EvidenceChange};
 use crate::deletion::{Deletion, DeletionScope};
 use crate::evidence::{
     BeginEvidence, CommitEvidence, DropEvidence, EvidenceIndex, EvidenceKey, EvidenceObject,
@@ -127,7 +127,7 @@ impl CatalogState {
         }
         self.pending_evidence.remove(&object.key);
         self.evidence.insert(object.clone());
-        self.record_change(ChangeKind::EvidenceAdded(object));
+        self.record_change(ChangeKind::Evidence(EvidenceChange::Added(object)));
     }
 
     fn mark_evidence_dead(&mut self, key: EvidenceKey) {
@@ -135,7 +135,7 @@ impl CatalogState {
             self.evidence.remove(&key);
             // Without a new backup, a restore would bring the pin back.
             self.record_settings_change(key.subject.is_pin());
-            self.record_change(ChangeKind::EvidenceRemoved(key.clone()));
+            self.record_change(ChangeKind::Evidence(EvidenceChange::Removed(key.clone())));
         }
         let dead = PendingEvidence { is_uploading: false, is_dead: true, at: self.now };
         self.pending_evidence.insert(key, dead);

@@ -11,7 +11,7 @@ use crate::feature::FeatureLevel;
 use crate::gap::{DataGap, END_OF_LOG, GAPS_MAX};
 use crate::ids::LogPosition;
 use crate::outcome::{ClaimLogOutcome, CommandError, CommandOutcome, GapOutcome};
-use crate::shard::{ShardLog, ShardView};
+use crate::shard::ShardLog;
 
 impl CatalogState {
     pub(super) fn claim_log(&mut self, command: &ClaimLog) -> Result<CommandOutcome, CommandError> {
@@ -34,8 +34,7 @@ impl CatalogState {
         // When the catalog was restored, the bucket had no objects of a later incarnation.
         let watermark = LogPosition::default();
         *log = ShardLog { incarnation, watermark, is_flushed: false, ..log.clone() };
-        let view = ShardView::new(shard, log);
-        self.record_change(ChangeKind::ShardOpened(view));
+        self.record_change(ChangeKind::Other);
         Ok(CommandOutcome::Claim(ClaimLogOutcome::Claimed))
     }
 
@@ -48,11 +47,9 @@ impl CatalogState {
         let Some(ahead) = log.ahead.take() else { return CommandOutcome::Gap(GapOutcome::None) };
         let range = (log.watermark.index, ahead.index);
         log.watermark = ahead;
-        let view = ShardView::new(shard, log);
-        self.record_change(ChangeKind::ShardOpened(view));
         let gap = DataGap::in_log(shard, incarnation, range, self.now);
         self.add_gaps([gap]);
-        self.record_change(ChangeKind::GapsChanged(self.gaps.clone()));
+        self.record_change(ChangeKind::Other);
         CommandOutcome::Gap(GapOutcome::Done)
     }
 
@@ -75,7 +72,7 @@ impl CatalogState {
         self.gaps
             .retain(|old| DataGap { max_time: gap.max_time, at: gap.at, ..old.clone() } != gap);
         self.add_gaps([gap]);
-        self.record_change(ChangeKind::GapsChanged(self.gaps.clone()));
+        self.record_change(ChangeKind::Other);
         CommandOutcome::Gap(GapOutcome::Done)
     }
 
@@ -106,7 +103,7 @@ impl CatalogState {
         if self.gaps.len() == before {
             return CommandOutcome::Gap(GapOutcome::None);
         }
-        self.record_change(ChangeKind::GapsChanged(self.gaps.clone()));
+        self.record_change(ChangeKind::Other);
         CommandOutcome::Gap(GapOutcome::Done)
     }
 

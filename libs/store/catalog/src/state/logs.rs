@@ -56,7 +56,7 @@ impl CatalogState {
             opened_at: self.now,
             opened_by: request,
         };
-        self.record_change(ChangeKind::ShardOpened(ShardView::new(shard, &log)));
+        self.record_change(ChangeKind::Other);
         if let Some(replaced) = self.shards.insert(shard, log) {
             self.abandon_log(shard, &replaced);
         }
@@ -95,7 +95,7 @@ impl CatalogState {
                 block.max_time = block.max_time.max(block.min_time);
             }
             let object = self.insert_object(object);
-            self.record_change(ChangeKind::ObjectAdded(object));
+            self.record_change(ChangeKind::Objects(vec![object.key]));
         }
         Ok(CommandOutcome::Flush(outcome))
     }
@@ -165,8 +165,8 @@ impl CatalogState {
         let (reason, at) = (truncate_text(reason), self.now);
         let quarantine = QuarantinedBlock { object: key, tenant, reason, at, min_time, max_time };
         remove_block(&mut self.by_tenant, &quarantine.tenant, &key);
-        self.quarantined.insert(block_key, quarantine.clone());
-        self.record_change(ChangeKind::BlockQuarantined(quarantine));
+        self.quarantined.insert(block_key, quarantine);
+        self.record_change(ChangeKind::Objects(vec![key]));
         Ok(CommandOutcome::Quarantine(QuarantineOutcome::Quarantined))
     }
 
@@ -180,7 +180,7 @@ impl CatalogState {
         };
         let (tenant, _) = block_key;
         index_object(&mut self.by_tenant, &object, |owner| *owner == tenant);
-        self.record_change(ChangeKind::QuarantineLifted { object, tenant });
+        self.record_change(ChangeKind::Objects(vec![key]));
         CommandOutcome::Lift(LiftQuarantineOutcome::Lifted)
     }
 

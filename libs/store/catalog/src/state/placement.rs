@@ -90,9 +90,8 @@ impl CatalogState {
             .ok_or_else(|| CommandError::full("map generations", usize::MAX))?;
         let map = MapGeneration::uniform(generation, command.shard_count)
             .map_err(CommandError::invalid)?;
-        let added = Generation { map: Arc::new(map), created_at: self.now };
-        self.record_change(ChangeKind::GenerationAdded(added.clone()));
-        self.generations.push(added);
+        self.generations.push(Generation { map: Arc::new(map), created_at: self.now });
+        self.record_change(ChangeKind::Other);
         Ok(CommandOutcome::Generation(GenerationOutcome::Added { generation }))
     }
 }

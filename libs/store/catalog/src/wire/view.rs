@@ -1,26 +1,24 @@
-//! The encoding of what readers fetch: views, changes and members.
+//! The encoding of what readers fetch: views, their deltas, and objects.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use clew_model::TenantId;
 
-use super::adapters::{inline, values};
+use super::adapters::values;
 use super::{
     MessageFields, MessageWriter, Result, WireMessage, decode, encode, get, messages, put,
 };
-use crate::changes::{CatalogChange, ChangeKind};
+use crate::changes::EvidenceChange;
 use crate::error::CatalogDecodeError;
 use crate::object::ObjectMeta;
-use crate::view::{CatalogView, ClusterMembers};
+use crate::view::CatalogView;
 use crate::view_transfer::ViewDelta;
 
 const VIEW_VERSION: u32 = 1;
 
 messages! {
-    ClusterMembers { 2: revision, 3: now, 4: nodes, 5: replicas }
     ViewDelta { 2: changed, 3: view, 4: evidence }
-    CatalogChange { 1: revision, 2: kind with inline }
 }
 
 /// Written by hand, because the encoded objects depend on the scope.
@@ -73,55 +71,22 @@ impl WireMessage for CatalogView {
     }
 }
 
-impl WireMessage for ChangeKind {
+impl WireMessage for EvidenceChange {
     fn write(&self, out: &mut MessageWriter) {
         match self {
-            Self::ObjectAdded(object) => put(out, 2, object),
-            Self::BlockQuarantined(quarantine) => put(out, 3, quarantine),
-            Self::ShardOpened(shard) => put(out, 4, shard),
-            Self::GenerationAdded(generation) => put(out, 5, generation),
-            Self::ObjectsReplaced { gone, added } => put(out, 6, &(gone.clone(), added.clone())),
-            Self::DeletionChanged(deletion) => put(out, 7, deletion),
-            Self::GapsChanged(gaps) => out.nested(8, |out| put(out, 1, gaps)),
-            Self::QuarantineLifted { object, tenant } => {
-                put(out, 9, &(object.clone(), tenant.clone()))
-            }
-            Self::EvidenceAdded(object) => put(out, 10, object),
-            Self::EvidenceRemoved(key) => put(out, 11, key),
+            Self::Added(object) => put(out, 10, object),
+            Self::Removed(key) => put(out, 11, key),
         }
     }
 
     fn read(fields: MessageFields<'_>) -> Result<Self> {
         match fields.all.iter().map(|field| field.number).find(|number| *number > 1) {
-            Some(2) => get(fields, 2).map(Self::ObjectAdded),
-            Some(3) => get(fields, 3).map(Self::BlockQuarantined),
-            Some(4) => get(fields, 4).map(Self::ShardOpened),
-            Some(5) => get(fields, 5).map(Self::GenerationAdded),
-            Some(6) => get(fields, 6).map(|(gone, added)| Self::ObjectsReplaced { gone, added }),
-            Some(7) => get(fields, 7).map(Self::DeletionChanged),
-            Some(8) => fields.field(8).nested(|gaps| get(gaps, 1)).map(Self::GapsChanged),
-            Some(9) => {
-                get(fields, 9).map(|(object, tenant)| Self::QuarantineLifted { object, tenant })
-            }
-            Some(10) => get(fields, 10).map(Self::EvidenceAdded),
-            Some(11) => get(fields, 11).map(Self::EvidenceRemoved),
+            Some(10) => get(fields, 10).map(Self::Added),
+            Some(11) => get(fields, 11).map(Self::Removed),
             // A reader that skipped an unknown change would show incomplete results silently.
             _ => Err(CatalogDecodeError::Unsupported { version: VIEW_VERSION }),
         }
     }
-}
-
-/// Encodes the changes.
-pub fn encode_changes(changes: &[CatalogChange]) -> Vec<u8> {
-    encode(VIEW_VERSION, |out| changes.iter().for_each(|change| put(out, 2, change)))
-}
-
-/// Decodes the changes.
-///
-/// # Errors
-/// If the bytes are malformed, or come from a later release.
-pub fn decode_changes(bytes: &[u8]) -> Result<Vec<CatalogChange>> {
-    decode(VIEW_VERSION, bytes, |fields| get(fields, 2))
 }
 
 impl ObjectMeta {
@@ -166,20 +131,5 @@ impl ViewDelta {
     /// If the bytes are malformed, or come from a later release.
     pub fn decode(bytes: &[u8]) -> Result<ViewDelta> {
         decode(VIEW_VERSION, bytes, ViewDelta::read)
-    }
-}
-
-impl ClusterMembers {
-    /// Encodes the members.
-    pub fn encode(&self) -> Vec<u8> {
-        encode(VIEW_VERSION, |out| self.write(out))
-    }
-
-    /// Decodes the members.
-    ///
-    /// # Errors
-    /// If the bytes are malformed, or come from a later release.
-    pub fn decode(bytes: &[u8]) -> Result<ClusterMembers> {
-        decode(VIEW_VERSION, bytes, ClusterMembers::read)
     }
 }

@@ -96,20 +96,29 @@ impl CompactionModel {
         ObjectMeta { level, ..object(key, from, (0..).zip(owner).map(block).collect()) }
     }
 
-    fn begin_command(&self, inputs: Vec<ObjectKey>, level: u32, request: u8) -> BeginJob {
-        let expires_at = UnixNanos(self.time + 30 * SECOND);
-        let (worker, request) = ("w".to_owned(), RequestId([request; 16]));
-        BeginJob { inputs, level, worker, request, expires_at }
+    /// Begins a job that has to be accepted.
+    fn begin_job(&mut self, plan: PlannedJob, request: u8, expires_at: UnixNanos) -> JobId {
+        match self.apply(job_begin(plan, request, expires_at)) {
+            JobOutcome::Begun { job } => job,
+            other => panic!("the job does not begin: {other:?}"),
+        }
+    }
+
+    fn after(&self, seconds: u64) -> UnixNanos {
+        UnixNanos(self.time + seconds * SECOND)
+    }
+
+    /// What a compactor is sent.
+    fn spec(&self, job: JobId, options: &CompactionOptions, at: UnixNanos) -> JobSpec {
+        let spec = self.state.job_spec(job, options, at).unwrap();
+        assert_eq!(JobSpec::decode(&spec.encode()).unwrap(), spec);
+        spec
     }
 
     fn begin(&mut self, request: u8) {
-        let now = UnixNanos(self.time);
-        let Some(PlannedJob { inputs, level }) = self.state.plan_job(&options(), now) else {
-            return;
-        };
-        if let JobOutcome::Begun { job } = self.apply(self.begin_command(inputs, level, request)) {
-            let spec = self.state.job_spec(job, &options(), now).unwrap();
-            assert_eq!(JobSpec::decode(&spec.encode()).unwrap(), spec);
+        let Some(plan) = self.state.plan_job(&options(), self.after(0)) else { return };
+        if let JobOutcome::Begun { job } = self.apply(job_begin(plan, request, self.after(30))) {
+            let spec = self.spec(job, &options(), self.after(0));
             // A repeated request gives the job that runs.
             if self.jobs.iter().all(|known| known.job != job) {
                 self.jobs.push(spec);
@@ -262,8 +271,6 @@ proptest! {
             }
             model.check();
             for (followed, scope) in [(&mut view, vec![]), (&mut own, vec![tenant(1)])] {
-                let changes = model.state.changes_since(followed.revision).unwrap();
-                prop_assert_eq!(decode_changes(&encode_changes(&changes)).unwrap(), changes);
                 *followed = follow(followed, &model.state, &scope);
                 let fresh = model.state.view(&scope);
                 let blocks = |view: &CatalogView| -> Vec<_> {
@@ -315,20 +322,16 @@ fn a_day_ends_up_in_few_objects() {
 
 #[test]
 fn merges_wait_for_a_checkpoint_but_not_for_ever() {
-    let model = model_with_flushes(9);
     let plans_after = |lease_seconds: u64, progress: u64, seconds: u64| {
-        let (catalog, now) =
-            (MemoryCatalog::with_state(model.state.clone()), UnixNanos(model.time));
-        catalog.propose(RaiseFeatureLevel { to: FeatureLevel::OLDEST }, now).unwrap();
-        let (name, node) =
-            (Lease::ROLLUP_CHECKPOINTS.to_owned(), NodeId::parse("querier").unwrap());
-        let time = Duration::from_secs(lease_seconds);
-        catalog.propose(AcquireLease { name, node, time, progress }, now).unwrap();
-        let later = UnixNanos(now.0 + seconds * SECOND);
-        catalog.read(|state| state.plan_job(&options(), later)).is_some()
+        let mut model = model_with_flushes(9);
+        model.apply(RaiseFeatureLevel { to: FeatureLevel::OLDEST });
+        let name = Lease::ROLLUP_CHECKPOINTS.to_owned();
+        let (node, time) = (NodeId::parse("querier").unwrap(), Duration::from_secs(lease_seconds));
+        model.apply(AcquireLease { name, node, time, progress });
+        model.state.plan_job(&options(), model.after(seconds)).is_some()
     };
     assert!(!plans_after(30, 0, 29) && plans_after(30, 0, 31));
-    assert!(plans_after(30, model.state.revision(), 0));
+    assert!(plans_after(30, model_with_flushes(9).state.revision(), 0));
     assert!(!plans_after(3_600, 0, 280) && plans_after(3_600, 0, 300));
 }
 
@@ -523,25 +526,23 @@ fn rollups_replace_expired_spans() {
     let mut model = model_with_flushes(2);
     model.time += 500 * SECOND;
     let drops = |model: &CompactionModel, after: u64| {
-        let drops = model.state.plan_drops(&options, UnixNanos(model.time + after * SECOND));
+        let drops = model.state.plan_drops(&options, model.after(after));
         drops.map_or(0, |drops| drops.objects.len())
     };
     model.apply(RaiseFeatureLevel { to: FeatureLevel::ROLLUP_RETENTION });
     assert_eq!(drops(&model, 0), 0, "a job comes first");
     assert_eq!(drops(&model, 3_700), 0, "however late it comes");
-    let PlannedJob { inputs, level } =
-        model.state.plan_job(&options, UnixNanos(model.time)).unwrap();
-    assert_eq!((inputs.len(), level), (2, ROLLUP_LEVEL));
-    let begin = model.begin_command(inputs, level, 1);
-    let JobOutcome::Begun { job } = model.apply(begin) else { panic!("the job does not begin") };
+    let plan = model.state.plan_job(&options, UnixNanos(model.time)).unwrap();
+    assert_eq!((plan.inputs.len(), plan.level), (2, ROLLUP_LEVEL));
+    let job = model.begin_job(plan, 1, model.after(30));
     let key = ObjectKey::compacted(ShardId(0), job, 1);
     let parts: BTreeSet<TenantFlush> = (0..2).map(|at| (1, tenant(at))).collect();
-    let mut object = model.object(key, 0, level, &parts);
+    let mut object = model.object(key, 0, ROLLUP_LEVEL, &parts);
     object.tenants.iter_mut().for_each(|block| (block.spans, block.traces) = (0, 0));
     assert_eq!(model.apply(job_commit(job, vec![object])), JobOutcome::Committed);
     let live: Vec<ObjectKey> = model.state.objects().map(|object| object.key).collect();
     assert_eq!(live, [key]);
-    assert_eq!(model.state.plan_job(&options, UnixNanos(model.time + 5_000 * SECOND)), None);
+    assert_eq!(model.state.plan_job(&options, model.after(5_000)), None);
     assert_eq!((drops(&model, 5_000), drops(&model, 9_000)), (0, 1));
 }
 
@@ -558,8 +559,7 @@ fn merged_objects_are_sampled_once_for_each_age() {
     model.commit(0);
     let [merged] = &model.state.objects().cloned().collect::<Vec<_>>()[..] else { panic!() };
     let plan = |model: &CompactionModel, after: u64| {
-        let now = UnixNanos(model.time + 3_600 * SECOND * after);
-        model.state.plan_job(&options, now).map(|plan| plan.inputs)
+        model.state.plan_job(&options, model.after(3_600 * after)).map(|plan| plan.inputs)
     };
     model.apply(RaiseFeatureLevel { to: FeatureLevel::AGE_SAMPLING });
     assert_eq!((plan(&model, 1), plan(&model, 3)), (None, Some(vec![merged.key])));
@@ -567,12 +567,9 @@ fn merged_objects_are_sampled_once_for_each_age() {
     model.flush(0, 7);
     model.flush(1, 7);
     let later = model.state.objects().find(|o| o.level == 0 && o.shard().0 == 0).unwrap().key;
-    let (at, request) = (UnixNanos(model.time + 10 * 3_600 * SECOND), RequestId([7; 16]));
-    let (inputs, expires_at, worker) = (vec![merged.key], at, "w".to_owned());
-    let begin = BeginJob { inputs, level: 1, worker, request, expires_at };
-    let JobOutcome::Begun { job } = model.apply(begin) else { panic!("the job does not begin") };
-    let spec = model.state.job_spec(job, &options, at).unwrap();
-    assert_eq!(JobSpec::decode(&spec.encode()).unwrap(), spec);
+    let at = model.after(10 * 3_600);
+    let job = model.begin_job(PlannedJob { inputs: vec![merged.key], level: 1 }, 7, at);
+    let spec = model.spec(job, &options, at);
     assert!(spec.age > hours(9) && spec.age < hours(11), "{:?}", spec.age);
     let around: Vec<ObjectKey> = spec.around.iter().flatten().map(|object| object.key).collect();
     assert!(around.len() == 2 && around.contains(&later), "{around:?}");
@@ -583,18 +580,14 @@ fn merged_objects_are_sampled_once_for_each_age() {
     for number in 8..10 {
         let kept = plan(&model, 11).unwrap();
         assert!(matches!(kept[..], [ObjectKey::Flush(_)]), "{kept:?}");
-        let (inputs, worker, request) = (kept.clone(), "w".to_owned(), RequestId([number; 16]));
-        let begin = BeginJob { inputs, level: 1, worker, request, expires_at };
-        let JobOutcome::Begun { job } = model.apply(begin) else { panic!("it does not begin") };
+        let job = model.begin_job(PlannedJob { inputs: kept.clone(), level: 1 }, number, at);
         let commit = CommitJob { kept, sampled: hours(11), ..job_commit(job, vec![]) };
         assert_eq!(model.apply(commit), JobOutcome::Committed);
     }
     assert_eq!((plan(&model, 11), plan(&model, 80).is_some()), (None, true));
     // New rules also apply to older traces.
     let sampling = TenantSampling { ages: vec![hours(3)], ..TenantSampling::default() };
-    let set =
-        |sampling| SetSampling { tenant: tenant(0), sampling: Some(sampling), replaces: None };
-    model.apply(set(sampling));
+    model.apply(SetSampling { tenant: tenant(0), sampling: Some(sampling), replaces: None });
     assert!(plan(&model, 11).is_some());
 }
 
@@ -613,11 +606,9 @@ fn a_sampling_job_knows_which_other_objects_follow_its_decisions() {
     }
     let keys: Vec<ObjectKey> = model.state.objects().map(|object| object.key).collect();
     let begin = |model: &mut CompactionModel, at: u8| {
-        let begin = model.begin_command(vec![keys[usize::from(at)]], 1, at + 7);
-        let JobOutcome::Begun { job } = model.apply(begin) else { panic!("it does not begin") };
-        let spec = model.state.job_spec(job, &options, UnixNanos(model.time)).unwrap();
-        assert_eq!(JobSpec::decode(&spec.encode()).unwrap(), spec);
-        spec
+        let plan = PlannedJob { inputs: vec![keys[usize::from(at)]], level: 1 };
+        let job = model.begin_job(plan, at + 7, model.after(30));
+        model.spec(job, &options, model.after(0))
     };
     let first = begin(&mut model, 1);
     assert_eq!(first.tenants[0].pending.as_deref(), Some(&keys[2..]));

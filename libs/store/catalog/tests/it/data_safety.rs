@@ -54,6 +54,13 @@ pub(crate) fn listing() -> BucketListing {
     BucketListing { present: [only_object().key].into(), ..BucketListing::default() }
 }
 
+/// Drops the only object, and confirms that its bytes are gone.
+pub(crate) fn delete_only_object(state: &mut CatalogState) {
+    let objects = vec![only_object().key];
+    apply(state, FLUSHED, DropBlocks { objects: objects.clone(), blocks: Vec::new() }).unwrap();
+    apply(state, FLUSHED, ConfirmDeleted { objects }).unwrap();
+}
+
 fn restored(level: u32) -> CatalogState {
     restore(Ok(catalog(level)), &listing(), FLUSHED).unwrap().state
 }
@@ -93,11 +100,8 @@ fn nothing_is_removed_by_age_or_size_until_an_operator_resumes() {
 #[test]
 fn a_deletion_is_carried_out_during_the_pause_and_samples_nothing() {
     let (mut state, now, options) = (restored(5), hours(1_002), sample_after(HOUR));
-    let request = RequestId([2; 16]);
     apply(&mut state, now, trace_deletion(2)).unwrap();
-    let PlannedJob { inputs, level } = state.plan_job(&options, now).unwrap();
-    let begin =
-        BeginJob { inputs, level, worker: String::new(), request, expires_at: hours(1_003) };
+    let begin = job_begin(state.plan_job(&options, now).unwrap(), 2, hours(1_003));
     let Ok(JobOutcome::Begun { job }) = apply(&mut state, now, begin) else { panic!("no job") };
     let spec = state.job_spec(job, &options, now).unwrap();
     assert_eq!((spec.deletions.len(), spec.age), (1, Duration::ZERO));
@@ -119,11 +123,9 @@ fn spans_that_are_long_overdue_wait_for_their_rollup_job_unless_it_is_given_up()
     let (mut state, now) = (catalog(5), hours(1_050));
     let options = CompactionOptions { rollups: Some(100 * HOUR), ..expire_after(HOUR) };
     assert_eq!(state.plan_drops(&options, now), None);
-    let PlannedJob { inputs, level } = state.plan_job(&options, now).unwrap();
-    assert_eq!(level, ROLLUP_LEVEL);
-    let (object, request) = (inputs[0], RequestId([2; 16]));
-    let begin =
-        BeginJob { inputs, level, worker: String::new(), request, expires_at: hours(1_051) };
+    let plan = state.plan_job(&options, now).unwrap();
+    assert_eq!(plan.level, ROLLUP_LEVEL);
+    let (object, begin) = (plan.inputs[0], job_begin(plan, 2, hours(1_051)));
     let Ok(JobOutcome::Begun { job }) = apply(&mut state, now, begin) else { panic!("no job") };
     let failure = InputFailure { object, count: FAILURE_COUNT_MAX, reason: String::new() };
     apply(&mut state, now, AbandonJob { job, failures: vec![failure] }).unwrap();
@@ -158,17 +160,13 @@ fn only_a_setting_that_changes_asks_for_a_backup() {
         document: document.to_owned(),
         replaces: None,
     };
+    let sampling = |sampling| SetSampling { tenant: tenant(0), sampling, replaces: None };
     let mut state = catalog(5);
     for command in [
         SetTenant { tenant: tenant(0), settings }.into_command(),
         SetTenant { tenant: tenant(0), settings: TenantSettings::default() }.into_command(),
-        SetSampling {
-            tenant: tenant(0),
-            sampling: Some(TenantSampling::default()),
-            replaces: None,
-        }
-        .into_command(),
-        SetSampling { tenant: tenant(0), sampling: None, replaces: None }.into_command(),
+        sampling(Some(TenantSampling::default())).into_command(),
+        sampling(None).into_command(),
         SetTenantLimits { tenant: tenant(0), limits }.into_command(),
         SetTenantLimits { tenant: tenant(0), limits: TenantLimits::default() }.into_command(),
         slo("{}").into_command(),
@@ -215,10 +213,7 @@ fn deleted_names_are_hidden_in_older_objects_until_these_are_gone() {
     assert_eq!(view.deleted_names(&tenant(0), older), [0, 9]);
     assert_eq!(view.deleted_names(&tenant(0), state.revision()), [0u64; 0]);
     assert_eq!(view.deleted_names(&TenantId::single(), older), [0u64; 0]);
-    let objects = vec![only_object().key];
-    apply(&mut state, FLUSHED, DropBlocks { objects: objects.clone(), blocks: Vec::new() })
-        .unwrap();
-    apply(&mut state, FLUSHED, ConfirmDeleted { objects }).unwrap();
+    delete_only_object(&mut state);
     let record = state.deletions().next().unwrap();
     assert_eq!((record.done_at, record.named, record.name_hashes()), (Some(FLUSHED), 2, &[][..]));
 }

@@ -2,7 +2,7 @@
 
 use clew_catalog::*;
 
-use crate::data_safety::{FLUSHED, apply, catalog, only_object};
+use crate::data_safety::{FLUSHED, apply, catalog, delete_only_object};
 use crate::fixtures::{ADDR, registration, trace_deletion};
 
 const HOLDERS: [CopyHolder<'_>; 4] = [
@@ -15,9 +15,7 @@ const HOLDERS: [CopyHolder<'_>; 4] = [
 /// Deletes a trace and all objects, and returns the revision of the erasure, if there is one.
 fn delete(state: &mut CatalogState, request: u8) -> Option<u64> {
     apply(state, FLUSHED, trace_deletion(request)).unwrap();
-    let objects = vec![only_object().key];
-    apply(state, FLUSHED, DropBlocks { objects: objects.clone(), blocks: Vec::new() }).unwrap();
-    apply(state, FLUSHED, ConfirmDeleted { objects }).unwrap();
+    delete_only_object(state);
     Topology::decode(&state.topology().encode()).unwrap().erasures.after(0)
 }
 

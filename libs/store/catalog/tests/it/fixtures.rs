@@ -80,6 +80,11 @@ pub(crate) fn trace_deletion(request: u8) -> DeleteTraces {
     }
 }
 
+pub(crate) fn job_begin(plan: PlannedJob, request: u8, expires_at: UnixNanos) -> BeginJob {
+    let (worker, request) = ("w".to_owned(), RequestId([request; 16]));
+    BeginJob { inputs: plan.inputs, level: plan.level, worker, request, expires_at }
+}
+
 /// Replaces all inputs of a job.
 pub(crate) fn job_commit(job: JobId, outputs: Vec<ObjectMeta>) -> CommitJob {
     let (kept, removed) = (Vec::new(), Vec::new());

@@ -209,8 +209,8 @@ proptest! {
             prop_assert!(open.insert(log.incarnation), "an incarnation is issued once");
             let ranges = applied.get(&(shard, log.incarnation)).cloned().unwrap_or_default();
             let end = ranges.iter().try_fold(0, |border, (from, through)| {
-(border == *from).then_some(*through)
-});
+                (border == *from).then_some(*through)
+            });
             prop_assert_eq!(end, Some(log.watermark.index));
             let is_own = |key: ObjectKey| (key.shard(), key.incarnation()) == (shard, Some(log.incarnation));
             let flushes = state.objects().filter(|object| is_own(object.key));
@@ -292,10 +292,10 @@ proptest! {
         let state = state_after(catalog(), &before);
         let view = state.view(scope);
         let state = state_after(state, &after);
-        let changes = state.changes_since(view.revision).unwrap();
-        let decoded = decode_changes(&encode_changes(&changes)).unwrap();
-        prop_assert_eq!(&decoded, &changes);
         let delta = state.view_delta(scope, None, view.revision, usize::MAX).unwrap();
+        if scope.is_empty() {
+            prop_assert_eq!(&ViewDelta::decode(&delta.encode()).unwrap(), &delta);
+        }
         let followed = view.with_delta(delta.clone());
         prop_assert_eq!(&followed, &state.view(scope));
         prop_assert_eq!(followed.with_delta(delta), followed);
@@ -323,7 +323,6 @@ proptest! {
         }
         let whole = state.view(&[]);
         prop_assert_eq!(CatalogView::decode(&whole.encode()).unwrap(), whole);
-        prop_assert_eq!(ClusterMembers::decode(&state.members().encode()).unwrap(), state.members());
     }
 
     #[test]
@@ -379,8 +378,7 @@ proptest! {
         let _ = CatalogView::decode(&view);
         let _ = CatalogView::decode(&bytes);
         let _ = CatalogState::decode(&bytes);
-        let _ = decode_changes(&bytes);
-        let _ = ClusterMembers::decode(&bytes);
+        let _ = ViewDelta::decode(&bytes);
         let _ = CommandOutcome::decode(&bytes);
     }
 }

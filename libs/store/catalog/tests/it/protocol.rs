@@ -205,8 +205,6 @@ fn a_lifted_quarantine_is_forgotten_by_the_catalog_and_its_readers() {
     assert_eq!(propose(&catalog, lift()), LiftQuarantineOutcome::Lifted);
     assert_eq!(propose(&catalog, lift()), LiftQuarantineOutcome::NotQuarantined);
     assert_eq!(catalog.read(|state| state.quarantined().count()), 0);
-    let changes = catalog.read(|state| state.changes_since(reader.revision).unwrap());
-    assert_eq!(decode_changes(&encode_changes(&changes)).unwrap(), changes);
     let reader = catalog.read(|state| follow(&reader, state, &[]));
     assert_eq!(reader, catalog.read(|state| state.view(&[])));
     assert_eq!(reader.blocks(&tenant).map(|(object, _)| object.key).collect::<Vec<_>>(), [object]);
