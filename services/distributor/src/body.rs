@@ -162,7 +162,6 @@ mod tests {
 
     use clew_runtime::clock::ManualTime;
     use futures::StreamExt;
-    use hyper::body::Frame;
 
     use super::*;
 
@@ -178,10 +177,13 @@ mod tests {
     }
 
     fn chunks(chunks: impl IntoIterator<Item = &'static [u8], IntoIter: Send + 'static>) -> Body {
-        let frames = chunks
-            .into_iter()
-            .map(|chunk| Ok::<_, Infallible>(Frame::data(Bytes::from_static(chunk))));
-        Body::new(http_body_util::StreamBody::new(futures::stream::iter(frames)))
+        Body::from_stream(futures::stream::iter(chunks).map(Ok::<_, Infallible>))
+    }
+
+    /// A body that stops after its first byte.
+    fn stalled() -> Body {
+        let first = Ok::<_, Infallible>(Bytes::from("a"));
+        Body::from_stream(futures::stream::iter([first]).chain(futures::stream::pending()))
     }
 
     fn upload(body: Body) -> IncomingBody {
@@ -214,11 +216,8 @@ mod tests {
     #[tokio::test]
     async fn a_stalled_body_times_out() {
         let time = ManualTime::default();
-        let stuck = futures::stream::iter([Ok::<_, Infallible>(Frame::data(Bytes::from("a")))])
-            .chain(futures::stream::pending());
-        let body = Body::new(http_body_util::StreamBody::new(stuck));
         let (clock, (mut permit, eviction)) = (time.clock(), permit());
-        let mut upload = upload(body);
+        let mut upload = upload(stalled());
         let reading = upload.read(LIMITS, &clock, &mut permit, eviction);
         tokio::pin!(reading);
         assert!(futures::poll!(&mut reading).is_pending());
@@ -229,9 +228,7 @@ mod tests {
     #[tokio::test]
     async fn draining_times_out() {
         let time = ManualTime::default();
-        let stuck = futures::stream::iter([Ok::<_, Infallible>(Frame::data(Bytes::from("a")))])
-            .chain(futures::stream::pending());
-        let mut upload = upload(Body::new(http_body_util::StreamBody::new(stuck)));
+        let mut upload = upload(stalled());
         let clock = time.clock();
         let draining = upload.drain(&clock);
         tokio::pin!(draining);

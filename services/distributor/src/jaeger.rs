@@ -10,9 +10,7 @@ use axum::routing::post;
 use bytes::Bytes;
 use clew_jaeger::{JaegerError, datagram_to_otlp, protobuf_to_otlp, thrift_to_otlp};
 use clew_model::TenantId;
-use clew_model::otlp::Rejections;
 use clew_model::otlp::Signal;
-use clew_model::otlp::writer::OtlpRequest;
 use http::HeaderMap;
 use http::header::CONTENT_TYPE;
 
@@ -31,19 +29,19 @@ const HTTP_PATH: &str = "/api/traces";
 const GRPC: SpanTranslator = SpanTranslator {
     protocol: "jaeger_grpc",
     is_text: false,
-    translate: |body, bytes_max| into_parts(protobuf_to_otlp(body, bytes_max)),
+    translate: |body, bytes_max| protobuf_to_otlp(body, bytes_max).map_err(to_refusal),
 };
 
 const THRIFT_HTTP: SpanTranslator = SpanTranslator {
     protocol: "jaeger_thrift_http",
     is_text: false,
-    translate: |body, bytes_max| into_parts(thrift_to_otlp(body, bytes_max)),
+    translate: |body, bytes_max| thrift_to_otlp(body, bytes_max).map_err(to_refusal),
 };
 
 const THRIFT_UDP: SpanTranslator = SpanTranslator {
     protocol: "jaeger_thrift_udp",
     is_text: false,
-    translate: |body, bytes_max| into_parts(datagram_to_otlp(body, bytes_max)),
+    translate: |body, bytes_max| datagram_to_otlp(body, bytes_max).map_err(to_refusal),
 };
 
 impl Distributor {
@@ -136,14 +134,9 @@ fn check_content_type(headers: &HeaderMap) -> Result<(), PushError> {
     Err(PushError::NotThrift(crate::error::shorten(text.to_owned(), crate::http::TYPE_BYTES_MAX)))
 }
 
-fn into_parts(
-    translated: Result<OtlpRequest, JaegerError>,
-) -> Result<(Vec<u8>, Rejections), PushError> {
-    match translated {
-        Ok(OtlpRequest { bytes, rejected }) => Ok((bytes, rejected)),
-        Err(JaegerError::TooLarge { bytes_max }) => {
-            Err(PushError::TooLarge { form: "as OTLP", bytes_max })
-        }
-        Err(error) => Err(PushError::Untranslatable(error.to_string())),
+fn to_refusal(error: JaegerError) -> PushError {
+    match error {
+        JaegerError::TooLarge { bytes_max } => PushError::TooLarge { form: "as OTLP", bytes_max },
+        malformed => PushError::Untranslatable(malformed.to_string()),
     }
 }

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use clew_model::otlp::Rejections;
 use clew_model::otlp::view::is_utf8;
+use clew_model::otlp::writer::OtlpRequest;
 use clew_model::utf8::repaired_len;
 
 use crate::admission::AdmissionPermit;
@@ -18,7 +19,7 @@ const SLACK_BYTES: usize = 16 << 10;
 
 /// Translates a body to an OTLP request of at most the given size, and counts the spans that it
 /// leaves out.
-pub(crate) type TranslateFn = fn(&[u8], usize) -> Result<(Vec<u8>, Rejections), PushError>;
+pub(crate) type TranslateFn = fn(&[u8], usize) -> Result<OtlpRequest, PushError>;
 
 /// The translation from one encoding of one protocol.
 #[derive(Debug, Clone, Copy)]
@@ -47,7 +48,7 @@ impl SpanTranslator {
         // Spans are collected by resource, and then copied into the request.
         let reserved = repaired + 2 * otlp_max;
         permit.grow(reserved)?;
-        let (otlp, rejected) = (self.translate)(&body, otlp_max)?;
+        let OtlpRequest { bytes: otlp, rejected } = (self.translate)(&body, otlp_max)?;
         permit.shrink((body.len() + reserved).saturating_sub(otlp.len()));
         Ok((otlp.into(), rejected))
     }

@@ -6,9 +6,7 @@ use axum::Router;
 use axum::extract::{Request, State};
 use axum::response::Response;
 use axum::routing::post;
-use clew_model::otlp::Rejections;
 use clew_model::otlp::Signal;
-use clew_model::otlp::writer::OtlpRequest;
 use clew_zipkin::{ZipkinError, json_to_otlp, protobuf_to_otlp};
 
 use crate::Distributor;
@@ -22,13 +20,13 @@ use crate::translator::SpanTranslator;
 const JSON: SpanTranslator = SpanTranslator {
     protocol: "zipkin_json",
     is_text: true,
-    translate: |body, bytes_max| into_parts(json_to_otlp(body, bytes_max), bytes_max),
+    translate: |body, max| json_to_otlp(body, max).map_err(|error| to_refusal(error, max)),
 };
 
 const PROTOBUF: SpanTranslator = SpanTranslator {
     protocol: "zipkin_protobuf",
     is_text: false,
-    translate: |body, bytes_max| into_parts(protobuf_to_otlp(body, bytes_max), bytes_max),
+    translate: |body, max| protobuf_to_otlp(body, max).map_err(|error| to_refusal(error, max)),
 };
 
 impl Distributor {
@@ -55,13 +53,9 @@ async fn refuse(State(ingest): State<Arc<IngestContext>>, request: Request) -> R
     accept_http(&ingest, request, Err(PushError::NotZipkin)).await
 }
 
-fn into_parts(
-    translated: Result<OtlpRequest, ZipkinError>,
-    bytes_max: usize,
-) -> Result<(Vec<u8>, Rejections), PushError> {
-    match translated {
-        Ok(OtlpRequest { bytes, rejected }) => Ok((bytes, rejected)),
-        Err(ZipkinError::TooLarge) => Err(PushError::TooLarge { form: "as OTLP", bytes_max }),
-        Err(malformed) => Err(PushError::Untranslatable(malformed.to_string())),
+fn to_refusal(error: ZipkinError, bytes_max: usize) -> PushError {
+    match error {
+        ZipkinError::TooLarge => PushError::TooLarge { form: "as OTLP", bytes_max },
+        malformed => PushError::Untranslatable(malformed.to_string()),
     }
 }

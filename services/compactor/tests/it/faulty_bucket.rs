@@ -8,16 +8,16 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use clew_block::{
-    Block, BlockMeta, BlockOptions, BlockOrigin, CompactionMeta, SpanTable, TablePrefix, pack,
-    write_block,
+    Block, BlockMeta, BlockOptions, BlockOrigin, CompactionMeta, SectionKind, SpanTable,
+    TablePrefix, pack, write_block,
 };
 use clew_bucket::faults::{FaultPlan, StorageFault};
 use clew_bucket::{Bucket, BucketOperation, OwnershipCheck, RetryPolicy};
 use clew_catalog::*;
 use clew_compactor::{CompactorConfig, CompactorDeps};
-use clew_model::otlp::view::kind;
+use clew_model::otlp::view::{SpanView, kind};
 use clew_model::otlp::writer::{SpanWriter, encode_request};
-use clew_model::{TenantId, UnixNanos};
+use clew_model::{TenantId, TraceId, UnixNanos};
 use clew_net::rpc::{Channel, ChannelPool};
 use clew_proto::metastore::v1 as proto;
 use clew_proto::metastore::v1::compaction_service_server::{
@@ -26,6 +26,7 @@ use clew_proto::metastore::v1::compaction_service_server::{
 use clew_proto::metastore::v1::metastore_service_server::{
     MetastoreService, MetastoreServiceServer,
 };
+use clew_rollup::{RollupOptions, RollupSelection, SeriesFamily};
 use clew_runtime::units::HumanDuration;
 use clew_runtime::{Clock, Deps, Rng, StopToken};
 use futures::TryStreamExt;
@@ -41,12 +42,17 @@ pub(crate) struct FakeMetastore {
     clock: Clock,
     pub(crate) options: CompactionOptions,
     /// The offset of the planner's clock in nanoseconds, which ages all objects.
-    pub(crate) ahead: Arc<AtomicU64>,
+    ahead: Arc<AtomicU64>,
 }
 
 impl FakeMetastore {
     pub(crate) fn now(&self) -> UnixNanos {
         UnixNanos(self.clock.now_unix().0 + self.ahead.load(Ordering::Relaxed))
+    }
+
+    /// Makes all objects seem older by this much.
+    pub(crate) fn set_age(&self, age: Duration) {
+        self.ahead.store(age.as_nanos().try_into().unwrap(), Ordering::Relaxed);
     }
 
     pub(crate) fn propose<R: CatalogRequest>(&self, request: R) -> R::Response {
@@ -197,16 +203,72 @@ impl CompactionService for FakeMetastore {
 pub(crate) struct Fixture {
     pub(crate) metastore: FakeMetastore,
     pub(crate) deps: Deps,
-    pub(crate) healthy: Bucket,
+    healthy: Bucket,
     /// The same bucket with faults, as the compactor sees it.
     faulty: Bucket,
     plan: FaultPlan,
-    expected: BTreeSet<[u8; 8]>,
+    /// The IDs of the flushed spans, ascending.
+    expected: Vec<u64>,
     watermarks: BTreeMap<ShardId, u64>,
     /// How flushes are written.
     pub(crate) blocks: BlockOptions,
     /// The shard maps that a compactor finds in its topology.
     pub(crate) generations: Vec<Generation>,
+}
+
+/// What the live objects hold.
+#[derive(Default)]
+pub(crate) struct BucketContents {
+    pub(crate) spans: BTreeMap<TraceId, BTreeSet<u64>>,
+    /// By trace, from the tables of the blocks.
+    pub(crate) weights: BTreeMap<TraceId, f32>,
+    /// How many spans the rollups count.
+    pub(crate) counted: u64,
+    /// How many calls they count, once per side.
+    pub(crate) calls: u64,
+    /// The options of each rollup.
+    pub(crate) options: Vec<RollupOptions>,
+}
+
+pub(crate) async fn read_bucket(fixture: &Fixture) -> BucketContents {
+    let mut found = BucketContents::default();
+    let objects: Vec<_> = fixture.metastore.state.lock().objects().cloned().collect();
+    // All at first, because a compactor that is still running may delete them.
+    let mut stored = Vec::new();
+    for object in &objects {
+        stored.push(fixture.healthy.get_range(&object.key.to_string(), 0..object.size).await);
+    }
+    for (object, bytes) in objects.iter().zip(stored.into_iter().map(Result::unwrap)) {
+        let place = &object.tenants[0];
+        let at = |from: u64, to: u64| {
+            let place = |at: u64| usize::try_from(place.offset + at).unwrap();
+            bytes.slice(place(from)..place(to))
+        };
+        let block = Block::open(&at(0, place.length)).unwrap();
+        for (number, entry) in block.pages().entries().iter().enumerate() {
+            let (packed, columns) = (&entry.bytes, &entry.columns);
+            let (packed, columns) = (at(packed.start, packed.end), at(columns.start, columns.end));
+            let page = block.page(number, &packed, &columns).unwrap();
+            for trace in page.all_traces(block.records()).unwrap() {
+                let spans = found.spans.entry(trace.id).or_default();
+                for span in &trace.spans {
+                    let id = SpanView::parse(&span.bytes).unwrap().span().unwrap();
+                    assert!(spans.insert(u64::from_be_bytes(id.0)), "a span is there twice");
+                }
+            }
+        }
+        let section = block.footer().section_range(SectionKind::Traces).unwrap();
+        for entry in block.trace_table(&at(section.start, section.end)).unwrap().entries() {
+            found.weights.insert(entry.id(), entry.weight());
+        }
+        let section = block.rollup_range().unwrap();
+        let section = at(section.start, section.end);
+        let (rollup, options) = block.read_rollup(&section, &RollupSelection::ALL).unwrap();
+        found.counted += rollup.count(SeriesFamily::Operations);
+        found.calls += rollup.count(SeriesFamily::Calls);
+        found.options.push(options);
+    }
+    found
 }
 
 fn traces_data(spans: &[(u8, u64)], now: UnixNanos) -> Bytes {
@@ -272,7 +334,7 @@ impl Fixture {
             healthy,
             faulty,
             plan,
-            expected: BTreeSet::new(),
+            expected: Vec::new(),
             watermarks: BTreeMap::new(),
             generations: Vec::new(),
             blocks: BlockOptions::default(),
@@ -287,7 +349,7 @@ impl Fixture {
         let number = self.watermark(ShardId(0));
         let spans: Vec<(u8, u64)> =
             (0..40u8).map(|n| (n % 13 + 1, 1_000 * (number + 1) + u64::from(n))).collect();
-        self.expected.extend(spans.iter().map(|(_, id)| id.to_be_bytes()));
+        self.expected.extend(spans.iter().map(|(_, id)| *id));
         self.flush_data(&traces_data(&spans, self.deps.clock.now_unix())).await;
     }
 
@@ -342,15 +404,8 @@ impl Fixture {
     }
 
     fn inject_fault(&self) {
-        let operations = [
-            BucketOperation::Get,
-            BucketOperation::Get,
-            BucketOperation::Get,
-            BucketOperation::Put,
-            BucketOperation::Put,
-            BucketOperation::Delete,
-            BucketOperation::List,
-        ];
+        use BucketOperation::{Delete, Get, List, Put};
+        let operations = [Get, Get, Get, Put, Put, Delete, List];
         let faults = [
             StorageFault::FailBefore,
             StorageFault::FailAfter,
@@ -383,34 +438,13 @@ impl Fixture {
 
     /// Checks that the live objects are readable and hold every span once.
     async fn check(&self) {
-        let objects: Vec<Arc<ObjectMeta>> =
-            self.metastore.state.lock().objects().cloned().collect();
-        let mut found: BTreeMap<[u8; 8], usize> = BTreeMap::new();
-        for object in objects {
-            let bytes =
-                self.healthy.get_range(&object.key.to_string(), 0..object.size).await.unwrap();
-            let block = Block::open(&bytes).unwrap();
-            let at = |range: &std::ops::Range<u64>| {
-                bytes.slice(
-                    usize::try_from(range.start).unwrap()..usize::try_from(range.end).unwrap(),
-                )
-            };
-            for (number, entry) in block.pages().entries().iter().enumerate() {
-                let page = block.page(number, &at(&entry.bytes), &at(&entry.columns)).unwrap();
-                for trace in page.all_traces(block.records()).unwrap() {
-                    for span in trace.spans {
-                        let view = clew_model::otlp::SpanView::parse(&span.bytes).unwrap();
-                        *found.entry(view.span().unwrap().0).or_default() += 1;
-                    }
-                }
-            }
-        }
-        assert!(found.values().all(|count| *count == 1), "a span is there twice");
-        assert_eq!(found.into_keys().collect::<BTreeSet<_>>(), self.expected);
+        let mut found = Vec::from_iter(read_bucket(self).await.spans.into_values().flatten());
+        found.sort_unstable();
+        assert_eq!(found, self.expected);
     }
 
     /// Starts a compactor, and returns the token that stops it.
-    fn start_compactor(&self, poll_interval: HumanDuration) -> StopToken {
+    pub(crate) fn start_compactor(&self, poll_interval: HumanDuration) -> StopToken {
         self.start(CompactorConfig { poll_interval, ..CompactorConfig::default() })
     }
 

@@ -1,21 +1,19 @@
 //! A span that was sent to two shards counts once in the rollups that outlive it.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
-use clew_block::{Block, SpanTable};
+use clew_block::SpanTable;
 use clew_catalog::{CompactionOptions, FeatureRange, RaiseFeatureLevel, Retention, ShardId};
 use clew_compactor::CompactorConfig;
 use clew_model::otlp::view::kind;
 use clew_model::otlp::writer::{SpanWriter, encode_request};
 use clew_model::{TenantId, TraceId, UnixNanos};
 use clew_ring::Ring;
-use clew_rollup::{RollupSelection, SeriesFamily};
 use clew_runtime::units::HumanDuration;
 
-use crate::faulty_bucket::{Fixture, options};
+use crate::faulty_bucket::{Fixture, options, read_bucket};
 
 const HOUR: Duration = Duration::from_secs(3_600);
 const HOME: ShardId = ShardId(1);
@@ -38,25 +36,6 @@ fn span_table(traces: &[TraceId], start: UnixNanos, is_marked: bool) -> SpanTabl
     table
 }
 
-/// How many spans the rollups count, once nothing else is left.
-async fn counted_spans(fixture: &Fixture) -> u64 {
-    let objects: Vec<_> = fixture.metastore.state.lock().objects().cloned().collect();
-    let mut counted = 0;
-    for object in objects {
-        assert!(object.is_rollup_only());
-        let (key, place) = (object.key.to_string(), &object.tenants[0]);
-        let (start, end) = (place.offset, place.offset + place.length);
-        let block =
-            Block::open(&fixture.healthy.get_range(&key, start..end).await.unwrap()).unwrap();
-        let section = block.rollup_range().unwrap();
-        let section = start + section.start..start + section.end;
-        let section = fixture.healthy.get_range(&key, section).await.unwrap();
-        let (rollup, _) = block.read_rollup(&section, &RollupSelection::ALL).unwrap();
-        counted += rollup.count(SeriesFamily::Operations);
-    }
-    counted
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_retry_counts_once_whichever_shard_flushes_first() {
     for order in [[FALLBACK, HOME], [HOME, FALLBACK]] {
@@ -75,8 +54,7 @@ async fn a_retry_counts_once_whichever_shard_flushes_first() {
             fixture.flush_table(shard, &table).await;
         }
 
-        let ahead = u64::try_from((2 * HOUR).as_nanos()).unwrap();
-        fixture.metastore.ahead.store(ahead, Ordering::Relaxed);
+        fixture.metastore.set_age(2 * HOUR);
         // Replaced objects are deleted at once here, so a second job would take one from the first.
         let stop = fixture.start(CompactorConfig {
             jobs_max: 1,
@@ -85,6 +63,7 @@ async fn a_retry_counts_once_whichever_shard_flushes_first() {
         });
         fixture.settle().await;
         stop.stop();
-        assert_eq!(counted_spans(&fixture).await, 3, "{order:?}");
+        assert!(fixture.metastore.state.lock().objects().all(|object| object.is_rollup_only()));
+        assert_eq!(read_bucket(&fixture).await.counted, 3, "{order:?}");
     }
 }

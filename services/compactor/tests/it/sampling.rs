@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -11,17 +10,16 @@ use clew_block::{
 };
 use clew_catalog::*;
 use clew_compactor::{CompactorConfig, SamplingConfig};
-use clew_model::otlp::view::kind;
-use clew_model::otlp::view::status;
+use clew_model::otlp::view::{kind, status};
 use clew_model::otlp::writer::{SpanWriter, encode_request};
 use clew_model::semconv::CountingRules;
 use clew_model::{TenantId, TimeInterval, TraceId, UnixNanos};
-use clew_rollup::{RollupOptions, RollupSelection, SeriesFamily};
+use clew_rollup::{RollupOptions, RollupSelection};
 use clew_runtime::Rng;
 use clew_runtime::units::HumanDuration;
 use clew_sampling::{KeepRatio, TraceHash};
 
-use crate::faulty_bucket::{Fixture, options};
+use crate::faulty_bucket::{Fixture, options, read_bucket};
 
 const HOUR: Duration = Duration::from_secs(3_600);
 const FLUSHES: usize = 7;
@@ -82,58 +80,6 @@ fn encode_span(id: &TraceId, span: &TestSpan, now: UnixNanos) -> Vec<u8> {
         .finish()
 }
 
-#[derive(Default)]
-struct BucketContents {
-    spans: BTreeMap<TraceId, BTreeSet<u64>>,
-    /// By trace, from the tables of the blocks.
-    weights: BTreeMap<TraceId, f32>,
-    /// How many spans the rollups count.
-    counted: u64,
-    /// How many calls they count, once per side.
-    calls: u64,
-    /// The options of each rollup.
-    options: Vec<RollupOptions>,
-}
-
-async fn read_bucket(fixture: &Fixture) -> BucketContents {
-    let mut found = BucketContents::default();
-    let objects: Vec<_> = fixture.metastore.state.lock().objects().cloned().collect();
-    for object in objects {
-        let bytes =
-            fixture.healthy.get_range(&object.key.to_string(), 0..object.size).await.unwrap();
-        let place = &object.tenants[0];
-        let at = |from: u64, to: u64| {
-            let place = |at: u64| usize::try_from(place.offset + at).unwrap();
-            bytes.slice(place(from)..place(to))
-        };
-        let block = Block::open(&at(0, place.length)).unwrap();
-        for (number, entry) in block.pages().entries().iter().enumerate() {
-            let (packed, columns) = (&entry.bytes, &entry.columns);
-            let (packed, columns) = (at(packed.start, packed.end), at(columns.start, columns.end));
-            let page = block.page(number, &packed, &columns).unwrap();
-            for trace in page.all_traces(block.records()).unwrap() {
-                let spans = found.spans.entry(trace.id).or_default();
-                for span in &trace.spans {
-                    let id =
-                        clew_model::otlp::SpanView::parse(&span.bytes).unwrap().span().unwrap();
-                    assert!(spans.insert(u64::from_be_bytes(id.0)), "a span is there twice");
-                }
-            }
-        }
-        let section = block.footer().section_range(clew_block::SectionKind::Traces).unwrap();
-        for entry in block.trace_table(&at(section.start, section.end)).unwrap().entries() {
-            found.weights.insert(entry.id(), entry.weight());
-        }
-        let section = block.rollup_range().unwrap();
-        let section = at(section.start, section.end);
-        let (rollup, options) = block.read_rollup(&section, &RollupSelection::ALL).unwrap();
-        found.counted += rollup.count(SeriesFamily::Operations);
-        found.calls += rollup.count(SeriesFamily::Calls);
-        found.options.push(options);
-    }
-    found
-}
-
 /// Flushes spans that happened a day ago.
 async fn flush<'a>(
     fixture: &mut Fixture,
@@ -181,8 +127,7 @@ async fn check_traces_are_kept_or_dropped_whole(seed: u64, is_merged: bool) {
     let mut left = TRACES;
     for (hours, percent) in [(0, 100.0), (7, 40.0), (25, 10.0)] {
         let keep_ratio = KeepRatio::percent(percent).unwrap();
-        let ahead = u64::try_from((hours * HOUR).as_nanos()).unwrap();
-        fixture.metastore.ahead.store(ahead, Ordering::Relaxed);
+        fixture.metastore.set_age(hours * HOUR);
         fixture.settle().await;
         let found = read_bucket(&fixture).await;
         assert_eq!(found.counted, expected, "seed {seed}: rollups after {hours} hours");
@@ -242,7 +187,7 @@ async fn a_job_keeps_its_number_while_it_waits_for_an_earlier_one() {
         let span = TestSpan { id, parent: id - 1, name: "middle", fails: false, flush: 0 };
         flush(&mut fixture, [(&TraceId([1; 16]), &span)]).await;
     }
-    metastore.ahead.store(u64::try_from((7 * HOUR).as_nanos()).unwrap(), Ordering::Relaxed);
+    metastore.set_age(7 * HOUR);
     let inputs = vec![metastore.state.lock().objects().next().unwrap().key];
     metastore.begin_job(PlannedJob { inputs, level: 1 }, RequestId([9; 16]));
     let rules = vec!["keep none after 6h".to_owned()];
@@ -299,8 +244,7 @@ async fn traces_are_counted_again_if_the_options_of_rollups_change() {
     let before = read_bucket(&fixture).await;
     assert_eq!((before.counted, before.calls, &before.options), (100, 0, &vec![legacy]));
 
-    let ahead = u64::try_from((25 * HOUR).as_nanos()).unwrap();
-    fixture.metastore.ahead.store(ahead, Ordering::Relaxed);
+    fixture.metastore.set_age(25 * HOUR);
     let rules = vec!["keep 20% after 24h".to_owned()];
     let _stop = fixture.start(CompactorConfig {
         poll_interval: HumanDuration::millis(2),
@@ -327,11 +271,8 @@ async fn spans_of_a_block_without_a_rollup_are_counted_before_they_expire() {
     let traces: Vec<_> = (1..30).map(|id| (TraceId([id; 16]), trace(&rng))).collect();
     let spans = traces.iter().flat_map(|(id, spans)| spans.iter().map(move |span| (id, span)));
     flush(&mut fixture, spans.clone()).await;
-    fixture.metastore.ahead.store(u64::try_from(HOUR.as_nanos()).unwrap(), Ordering::Relaxed);
-    let _stop = fixture.start(CompactorConfig {
-        poll_interval: HumanDuration::millis(2),
-        ..CompactorConfig::default()
-    });
+    fixture.metastore.set_age(HOUR);
+    let _stop = fixture.start_compactor(HumanDuration::millis(2));
     fixture.settle().await;
     let found = read_bucket(&fixture).await;
     assert_eq!((found.spans.len(), found.counted), (0, spans.count() as u64));
@@ -352,8 +293,7 @@ async fn rare_requests_stay_with_and_without_roots() {
             spans.extend([top, child].map(|span| (TraceId([id; 16]), span)));
         }
         flush(&mut fixture, spans.iter().map(|pair| (&pair.0, &pair.1))).await;
-        let ahead = u64::try_from((7 * HOUR).as_nanos()).unwrap();
-        fixture.metastore.ahead.store(ahead, Ordering::Relaxed);
+        fixture.metastore.set_age(7 * HOUR);
         let rules = vec!["keep 5% after 6h".to_owned()];
         let stop = fixture.start(CompactorConfig {
             poll_interval: HumanDuration::millis(2),

@@ -1,54 +1,20 @@
 //! Tests of decompression.
 
+#[path = "../../tests/ingest/encoders.rs"]
+mod encoders;
+
 use std::io::Write;
 
 use proptest::prelude::*;
 
+use self::encoders::{deflate, gzip, lz4, snappy, snappy_framed, zlib, zstd};
 use super::*;
 
 fn permit(bytes_max: u64) -> AdmissionPermit {
     crate::admission::test_permit(bytes_max)
 }
 
-fn gzip(plain: &[u8]) -> Bytes {
-    let mut writer = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::default());
-    writer.write_all(plain).unwrap();
-    writer.finish().unwrap().into()
-}
-
-fn zlib(plain: &[u8]) -> Bytes {
-    let mut writer = flate2::write::ZlibEncoder::new(Vec::new(), flate2::Compression::default());
-    writer.write_all(plain).unwrap();
-    writer.finish().unwrap().into()
-}
-
-fn deflate(plain: &[u8]) -> Bytes {
-    let mut writer = flate2::write::DeflateEncoder::new(Vec::new(), flate2::Compression::fast());
-    writer.write_all(plain).unwrap();
-    writer.finish().unwrap().into()
-}
-
-fn zstd(plain: &[u8]) -> Bytes {
-    zstd::encode_all(plain, 3).unwrap().into()
-}
-
-fn snappy(plain: &[u8]) -> Bytes {
-    snap::raw::Encoder::new().compress_vec(plain).unwrap().into()
-}
-
-fn snappy_framed(plain: &[u8]) -> Bytes {
-    let mut writer = snap::write::FrameEncoder::new(Vec::new());
-    writer.write_all(plain).unwrap();
-    writer.into_inner().unwrap().into()
-}
-
-fn lz4(plain: &[u8]) -> Bytes {
-    let mut writer = lz4_flex::frame::FrameEncoder::new(Vec::new());
-    writer.write_all(plain).unwrap();
-    writer.finish().unwrap().into()
-}
-
-type Encoder = fn(&[u8]) -> Bytes;
+type Encoder = fn(&[u8]) -> Vec<u8>;
 
 /// Every form that a compressed body may have.
 const FORMS: [(ContentEncoding, Encoder); 7] = [
@@ -80,7 +46,7 @@ fn exactly_the_limit_passes_and_one_byte_more_does_not() {
         let plain = vec![7; size];
         for (coding, encode) in FORMS {
             let mut permit = permit(1 << 30);
-            let raw = encode(&plain);
+            let raw = Bytes::from(encode(&plain));
             permit.grow(raw.len()).unwrap();
             assert_eq!(coding.decode(raw.clone(), size, &mut permit).unwrap(), plain);
             assert_eq!(permit.bytes(), size as u64, "{coding:?}: the output alone is held");
@@ -96,7 +62,7 @@ fn exactly_the_limit_passes_and_one_byte_more_does_not() {
 fn a_bomb_is_refused_within_the_memory_allowed() {
     let plain = vec![0; 64 << 20];
     for (coding, encode) in FORMS {
-        let raw = encode(&plain);
+        let raw = Bytes::from(encode(&plain));
         // Twice the limit, because a decompressor may keep a window.
         let limit = 1 << 20;
         let refused = coding.decode(raw.clone(), limit, &mut permit(2 * (limit + 1) as u64));
@@ -119,7 +85,7 @@ fn zstd_windows_are_accepted_up_to_what_collectors_use() {
         assert_eq!(decoded.unwrap(), "", "{window_log}");
     }
     // Also behind another frame.
-    let behind = [zstd(b"abc"), zstd_frame(26)].concat().into();
+    let behind = [zstd(b"abc"), zstd_frame(26).to_vec()].concat().into();
     for raw in [zstd_frame(26), zstd_frame(31), behind] {
         let refused = ContentEncoding::Zstd.decode(raw, 1_000, &mut permit(1_000_000)).unwrap_err();
         assert!(matches!(refused, PushError::ZstdWindow { .. }), "{refused:?}");
@@ -157,7 +123,7 @@ fn a_snappy_block_that_lies_about_its_length_takes_no_memory() {
 fn a_truncated_body_is_damaged_at_every_length() {
     let plain: Vec<u8> = (0..4_000u32).flat_map(|n| n.wrapping_mul(n).to_le_bytes()).collect();
     for (coding, encode) in FORMS {
-        let raw = encode(&plain);
+        let raw = Bytes::from(encode(&plain));
         for cut in 1..raw.len() {
             let decoded = coding.decode(raw.slice(..cut), 1 << 20, &mut permit(1 << 30));
             match decoded {

@@ -1,11 +1,11 @@
 //! A distributor among fake shards, on a clock that the test moves.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use axum::body::Body;
-use axum::response::Response;
 use bytes::Bytes;
 use clew_distributor::{
     Distributor, DistributorConfig, DistributorDeps, DistributorHandle, LeaderNode, TenantRates,
@@ -21,7 +21,7 @@ use clew_proto::shard::v1::{
     CutRequest, CutResponse, FlushRequest, FlushResponse, ProbeRequest, ProbeResponse, ShardBatch,
     append_outcome,
 };
-use clew_ring::{MapGeneration, ShardId, ShardMap};
+use clew_ring::{MapGeneration, Ring, ShardId, ShardMap};
 use clew_runtime::clock::ManualTime;
 use clew_runtime::{Deps, MetricsRegistry, Rng, ServiceError, TaskSpawner};
 use http::{Request, StatusCode};
@@ -33,9 +33,12 @@ use tower::ServiceExt;
 
 pub(crate) const PROTOBUF: (&str, &str) = ("content-type", "application/x-protobuf");
 pub(crate) const JSON: (&str, &str) = ("content-type", "application/json");
+pub(crate) const GRPC: (&str, &str) = ("content-type", "application/grpc");
+
+pub(crate) const EXPORT_PATH: &str = "/opentelemetry.proto.collector.trace.v1.TraceService/Export";
 
 /// The map generation of every cluster here.
-pub(crate) const GENERATION: u64 = 7;
+const GENERATION: u64 = 7;
 
 /// When the clock starts.
 pub(crate) const EPOCH: UnixNanos = UnixNanos::from_seconds(1_700_000_000);
@@ -107,6 +110,15 @@ impl FakeShards {
     /// Waits until one more append has reached a shard.
     pub(crate) async fn arrived(&self) {
         self.arrived.acquire().await.unwrap().forget();
+    }
+
+    /// Polls a request until an append of it has reached a shard that hangs.
+    pub(crate) async fn until_hanging<F: Future>(&self, request: F) -> Pin<Box<F>> {
+        let mut request = Box::pin(request);
+        tokio::select! {
+            _ = &mut request => panic!("the shard hangs"),
+            () = self.arrived() => request,
+        }
     }
 
     /// Lets one hanging append go on.
@@ -264,7 +276,7 @@ pub(crate) struct Cluster {
     pub(crate) time: ManualTime,
     pub(crate) metrics: MetricsRegistry,
     pub(crate) distributor: Distributor,
-    pub(crate) map: MapGeneration,
+    map: MapGeneration,
     pub(crate) tasks: TaskSpawner,
 }
 
@@ -280,7 +292,16 @@ pub(crate) struct TestResponse {
 impl Cluster {
     /// One shard, default settings.
     pub(crate) fn single() -> Cluster {
-        Cluster::new(1, false, DistributorConfig::default())
+        Cluster::with_shards(1)
+    }
+
+    pub(crate) fn with_shards(shard_count: u32) -> Cluster {
+        Cluster::new(shard_count, false, DistributorConfig::default())
+    }
+
+    /// One shard, without tenants.
+    pub(crate) fn with(config: DistributorConfig) -> Cluster {
+        Cluster::new(1, false, config)
     }
 
     pub(crate) fn new(
@@ -312,9 +333,19 @@ impl Cluster {
         self.distributor.handle()
     }
 
+    /// The home and the fallback shards of a trace.
+    pub(crate) fn candidates(&self, tenant: &TenantId, trace: TraceId) -> Vec<u32> {
+        let candidates = Ring::new(Arc::new(self.map.clone())).candidate_shards(tenant, trace, 0);
+        candidates.all().iter().map(|shard| shard.0).collect()
+    }
+
     /// Sends a request to an OTLP port.
     pub(crate) async fn send(&self, request: Request<Body>) -> TestResponse {
-        collect_response(self.distributor.router().oneshot(request).await.unwrap()).await
+        let (parts, body) = self.distributor.router().oneshot(request).await.unwrap().into_parts();
+        let collected = body.collect().await.unwrap();
+        let trailers = collected.trailers().cloned().unwrap_or_default();
+        let body = collected.to_bytes();
+        TestResponse { status: parts.status, headers: parts.headers, body, trailers }
     }
 
     /// Posts a body to `/v1/traces`.
@@ -323,7 +354,25 @@ impl Cluster {
         headers: &[(&str, &str)],
         body: impl Into<Body>,
     ) -> TestResponse {
-        self.send(post(headers, body)).await
+        self.post_to("/v1/traces", headers, body).await
+    }
+
+    /// Calls the gRPC method of OTLP with frames.
+    pub(crate) async fn export(&self, headers: &[(&str, &str)], frames: Vec<u8>) -> TestResponse {
+        self.post_to(EXPORT_PATH, &[&[GRPC], headers].concat(), frames).await
+    }
+
+    pub(crate) async fn post_to(
+        &self,
+        path: &str,
+        headers: &[(&str, &str)],
+        body: impl Into<Body>,
+    ) -> TestResponse {
+        let mut request = Request::post(path);
+        for (name, value) in headers {
+            request = request.header(*name, *value);
+        }
+        self.send(request.body(body.into()).unwrap()).await
     }
 
     /// Posts an OTLP protobuf body.
@@ -339,25 +388,9 @@ impl Cluster {
     }
 }
 
-/// A `POST /v1/traces`.
-pub(crate) fn post(headers: &[(&str, &str)], body: impl Into<Body>) -> Request<Body> {
-    let mut request = Request::post("/v1/traces");
-    for (name, value) in headers {
-        request = request.header(*name, *value);
-    }
-    request.body(body.into()).unwrap()
-}
-
-async fn collect_response(response: Response) -> TestResponse {
-    let (parts, body) = response.into_parts();
-    let collected = body.collect().await.unwrap();
-    let trailers = collected.trailers().cloned().unwrap_or_default();
-    TestResponse {
-        status: parts.status,
-        headers: parts.headers,
-        body: collected.to_bytes(),
-        trailers,
-    }
+/// Runs a future in a property test.
+pub(crate) fn block_on<F: Future>(future: F) -> F::Output {
+    tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(future)
 }
 
 impl TestResponse {

@@ -8,13 +8,12 @@ use clew_distributor::{DistributorConfig, PushOutcome};
 use clew_model::otlp::{ScanLimits, scan};
 use clew_model::wire::put_bytes_field;
 use clew_model::{ErrorKind, TenantId};
-use clew_ring::Ring;
 use clew_runtime::ServiceError;
 use clew_runtime::units::{ByteSize, HumanDuration};
 use futures::future::join_all;
 use proptest::prelude::*;
 
-use crate::cluster::{Cluster, ShardBehaviour, StoredBatch};
+use crate::cluster::{Cluster, ShardBehaviour, StoredBatch, block_on};
 use crate::otlp::{raw_span, request, request_with_resource, resource, span, trace_id};
 
 type PendingPush = Pin<Box<dyn Future<Output = Result<PushOutcome, ServiceError>>>>;
@@ -31,9 +30,7 @@ fn tenant(name: &str) -> TenantId {
 
 /// The home and the fallback shards of a trace of tenant `a`.
 fn candidates(cluster: &Cluster, trace: u32) -> Vec<u32> {
-    let ring = Ring::new(std::sync::Arc::new(cluster.map.clone()));
-    let candidates = ring.candidate_shards(&tenant("a"), trace_id(trace), 0);
-    candidates.all().iter().map(|shard| shard.0).collect()
+    cluster.candidates(&tenant("a"), trace_id(trace))
 }
 
 /// A trace whose home is `shard`, and whose first fallback does not hang.
@@ -57,11 +54,7 @@ async fn busy_cluster(config: DistributorConfig) -> (Cluster, PendingPush) {
     let cluster = Cluster::new(SHARDS, true, config);
     cluster.shards.set_behaviour(HANGING_SHARD, ShardBehaviour::Hang);
     let body = request(&[span(trace_at(&cluster, HANGING_SHARD), 1, "in flight")]);
-    let mut in_flight = start_push(&cluster, "a", body).await;
-    tokio::select! {
-        _ = &mut in_flight => panic!("the shard hangs"),
-        () = cluster.shards.arrived() => {}
-    }
+    let in_flight = cluster.shards.until_hanging(start_push(&cluster, "a", body).await).await;
     (cluster, in_flight)
 }
 
@@ -223,8 +216,7 @@ proptest! {
         let requests: Vec<Vec<_>> =
             requests.into_iter().map(|spans| spans.into_iter().map(&mut make_span).collect()).collect();
         let bodies = requests.iter().map(|spans| encode_request(spans)).collect();
-        let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
-        let stored = runtime.block_on(store_concurrently(bodies, ByteSize(batch_bytes_max)));
+        let stored = block_on(store_concurrently(bodies, ByteSize(batch_bytes_max)));
         // A part is cut after the span that reaches the limit.
         prop_assert!(stored.iter().all(|batch| batch.traces.len() as u64 <= batch_bytes_max + 100));
         let (mut found, mut sent) = (Vec::from_iter(stored.iter().flat_map(decode_batch)), requests.concat());

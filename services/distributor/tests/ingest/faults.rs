@@ -4,12 +4,11 @@ use std::time::Duration;
 
 use clew_distributor::DistributorConfig;
 use clew_model::{ErrorKind, TenantId};
-use clew_ring::{Ring, ShardId};
 use clew_runtime::ServiceError;
 use clew_runtime::units::HumanDuration;
 use http::StatusCode;
 
-use crate::cluster::{Cluster, GENERATION, ShardBehaviour};
+use crate::cluster::{Cluster, ShardBehaviour};
 use crate::otlp::{request, span, status, trace_id};
 
 fn down() -> ServiceError {
@@ -18,15 +17,12 @@ fn down() -> ServiceError {
 
 /// The home and fallback shards of the trace.
 fn candidates(cluster: &Cluster, trace: u32) -> Vec<u32> {
-    assert_eq!(cluster.map.generation(), GENERATION);
-    let ring = Ring::new(std::sync::Arc::new(cluster.map.clone()));
-    let candidates = ring.candidate_shards(&TenantId::single(), trace_id(trace), 0);
-    candidates.all().iter().map(|ShardId(shard)| *shard).collect()
+    cluster.candidates(&TenantId::single(), trace_id(trace))
 }
 
 #[tokio::test]
 async fn a_home_without_leader_falls_over_to_the_fallback() {
-    let cluster = Cluster::new(8, false, DistributorConfig::default());
+    let cluster = Cluster::with_shards(8);
     let candidates = candidates(&cluster, 5);
     cluster.shards.set_leader(candidates[0], false);
     assert_eq!(cluster.post_protobuf(request(&[span(5, 1, "a")])).await.status, StatusCode::OK);
@@ -41,7 +37,7 @@ async fn a_home_without_leader_falls_over_to_the_fallback() {
 
 #[tokio::test]
 async fn fallback_shards_are_tried_in_order() {
-    let cluster = Cluster::new(8, false, DistributorConfig::default());
+    let cluster = Cluster::with_shards(8);
     let candidates = candidates(&cluster, 5);
     cluster.shards.set_behaviour(candidates[0], ShardBehaviour::Refuse(down()));
     // Its response is lost after the spans were stored: they are stored twice, never not at all.
@@ -55,11 +51,8 @@ async fn fallback_shards_are_tried_in_order() {
 
 #[tokio::test]
 async fn one_shard_that_cannot_be_replaced_fails_the_whole_request() {
-    let config = DistributorConfig {
-        leader_wait: HumanDuration::seconds(0),
-        ..DistributorConfig::default()
-    };
-    let cluster = Cluster::new(8, false, config);
+    let leader_wait = HumanDuration::seconds(0);
+    let cluster = Cluster::new(8, false, DistributorConfig { leader_wait, ..Default::default() });
     let bad = candidates(&cluster, 5);
     for shard in &bad {
         cluster.shards.set_behaviour(*shard, ShardBehaviour::Refuse(down()));
@@ -119,7 +112,7 @@ async fn an_election_is_waited_for() {
 
 #[tokio::test]
 async fn nothing_is_sent_without_a_writable_shard() {
-    let cluster = Cluster::new(8, false, DistributorConfig::default());
+    let cluster = Cluster::with_shards(8);
     let bad = candidates(&cluster, 5);
     bad.iter().for_each(|shard| cluster.shards.set_leader(*shard, false));
     let other = (6..).find(|trace| !bad.contains(&candidates(&cluster, *trace)[0])).unwrap();
@@ -131,7 +124,7 @@ async fn nothing_is_sent_without_a_writable_shard() {
 
 #[tokio::test]
 async fn a_shard_that_calls_a_checked_batch_invalid_does_not_lose_the_clients_spans() {
-    let cluster = Cluster::new(8, false, DistributorConfig::default());
+    let cluster = Cluster::with_shards(8);
     let home = candidates(&cluster, 5)[0];
     let error = ServiceError::new(ErrorKind::Invalid, "unknown", "what is this");
     cluster.shards.set_behaviour(home, ShardBehaviour::Refuse(error));
@@ -144,14 +137,10 @@ async fn a_shard_that_calls_a_checked_batch_invalid_does_not_lose_the_clients_sp
 async fn a_shard_that_hangs_is_given_up_after_the_append_timeout() {
     // Otherwise the request could also end because no other shard is left.
     let leader_wait = HumanDuration::seconds(3600);
-    let cluster = Cluster::new(1, false, DistributorConfig { leader_wait, ..Default::default() });
+    let cluster = Cluster::with(DistributorConfig { leader_wait, ..Default::default() });
     cluster.shards.set_behaviour(0, ShardBehaviour::Hang);
     let pending = cluster.post_protobuf(request(&[span(1, 1, "a")]));
-    tokio::pin!(pending);
-    tokio::select! {
-        _ = &mut pending => panic!("the shard hangs"),
-        () = cluster.shards.arrived() => {}
-    }
+    let pending = cluster.shards.until_hanging(pending).await;
     cluster.time.advance(DistributorConfig::default().append_timeout.0);
     let response = pending.await;
     assert_eq!(response.status, StatusCode::SERVICE_UNAVAILABLE);
@@ -175,14 +164,8 @@ async fn a_shard_that_hangs_is_given_up_after_the_append_timeout() {
 async fn a_client_that_goes_away_does_not_undo_the_append() {
     let cluster = Cluster::single();
     cluster.shards.set_behaviour(0, ShardBehaviour::Hang);
-    {
-        let pending = cluster.post_protobuf(request(&[span(1, 1, "a")]));
-        tokio::pin!(pending);
-        tokio::select! {
-            _ = &mut pending => panic!("the shard hangs"),
-            () = cluster.shards.arrived() => {}
-        }
-    }
+    let pending = cluster.post_protobuf(request(&[span(1, 1, "a")]));
+    drop(cluster.shards.until_hanging(pending).await);
     // Its memory stays reserved until the append ends.
     assert!(cluster.metric("clew_distributor_inflight_bytes").unwrap() > 0.0);
     cluster.shards.release();
@@ -198,11 +181,7 @@ async fn the_deadline_of_the_handle_is_kept() {
     let (handle, tenant) = (cluster.handle(), TenantId::single());
     let deadline = Some(Duration::from_secs(2));
     let pushing = handle.push(&tenant, request(&[span(1, 1, "a")]), deadline);
-    tokio::pin!(pushing);
-    tokio::select! {
-        _ = &mut pushing => panic!("the shard hangs"),
-        () = cluster.shards.arrived() => {}
-    }
+    let pushing = cluster.shards.until_hanging(pushing).await;
     cluster.time.advance(Duration::from_secs(2));
     let error = pushing.await.unwrap_err();
     assert_eq!((error.kind, error.reason.as_str()), (ErrorKind::Cancelled, "deadline_exceeded"));

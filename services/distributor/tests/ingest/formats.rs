@@ -1,10 +1,9 @@
 //! Bodies that are not quite OTLP requests: their spans are stored, or the response says that they
 //! are not.
 
-use axum::body::Body;
 use clew_distributor::{DistributorConfig, RedactionConfig};
 use clew_model::wire::{put_bytes_field, put_varint_field};
-use http::{Request, StatusCode};
+use http::StatusCode;
 use serde_json::{Value, json};
 use tonic::Code;
 
@@ -27,9 +26,7 @@ async fn post_json(body: &Value) -> (TestResponse, usize) {
 }
 
 async fn call_grpc(cluster: &Cluster, message: &[u8]) -> TestResponse {
-    let request = Request::post("/opentelemetry.proto.collector.trace.v1.TraceService/Export");
-    let request = request.header("content-type", "application/grpc");
-    cluster.send(request.body(Body::from(frame(false, message))).unwrap()).await
+    cluster.export(&[], frame(false, message)).await
 }
 
 #[tokio::test]
@@ -54,8 +51,7 @@ async fn json_responses_of_query_apis_are_stored() {
 #[tokio::test]
 async fn a_protobuf_response_is_redacted_and_stored() {
     let redaction = RedactionConfig { rules: vec!["drop nickname".into()], ..Default::default() };
-    let cluster =
-        Cluster::new(1, false, DistributorConfig { redaction, ..DistributorConfig::default() });
+    let cluster = Cluster::with(DistributorConfig { redaction, ..DistributorConfig::default() });
     let trace = request_with_resource(&resource("nickname", "hunter2"), &[span(1, 2, "a")]);
     let body = [field(1, &trace), field(2, b"\x08\x07")].concat();
     let response = cluster.post_protobuf(body.clone()).await;

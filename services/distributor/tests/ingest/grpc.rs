@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use axum::body::Body;
 use bytes::{Buf, BufMut, Bytes};
 use clew_distributor::DistributorConfig;
 use clew_model::ErrorKind;
@@ -11,14 +10,13 @@ use clew_net::rpc::{Channel, Dialer};
 use clew_runtime::error::retry_delay;
 use clew_runtime::units::{ByteSize as Size, HumanDuration};
 use clew_runtime::{Clock, ServiceError, StopToken};
-use http::{Request, StatusCode};
+use http::StatusCode;
 use tonic::codec::{Codec, CompressionEncoding, DecodeBuf, Decoder, EncodeBuf, Encoder};
 use tonic::{Code, Status};
 
-use crate::cluster::{Cluster, ShardBehaviour, TestResponse};
-use crate::otlp::{CODINGS, frame, gzip, partial_success, raw_span, request, span, zstd};
-
-const PATH: &str = "/opentelemetry.proto.collector.trace.v1.TraceService/Export";
+use crate::cluster::{Cluster, EXPORT_PATH, GRPC, ShardBehaviour};
+use crate::encoders::{gzip, zstd};
+use crate::otlp::{CODINGS, frame, partial_success, raw_span, request, span};
 
 /// A codec that passes bytes through.
 #[derive(Debug, Default, Clone)]
@@ -68,7 +66,7 @@ async fn call(
         client = client.send_compressed(coding);
     }
     client.ready().await.map_err(|error| Status::unknown(error.to_string()))?;
-    let path = http::uri::PathAndQuery::from_static(PATH);
+    let path = http::uri::PathAndQuery::from_static(EXPORT_PATH);
     client
         .unary(tonic::Request::new(message), path, RawCodec)
         .await
@@ -104,16 +102,8 @@ async fn a_grpc_client_is_served_over_a_socket() {
     assert_eq!(cluster.shards.spans().len(), 5_006);
 }
 
-async fn export(cluster: &Cluster, headers: &[(&str, &str)], body: Vec<u8>) -> TestResponse {
-    let mut request = Request::post(PATH).header("content-type", "application/grpc");
-    for (name, value) in headers {
-        request = request.header(*name, *value);
-    }
-    cluster.send(request.body(Body::from(body)).unwrap()).await
-}
-
 async fn code(cluster: &Cluster, headers: &[(&str, &str)], body: Vec<u8>) -> Code {
-    let response = export(cluster, headers, body).await;
+    let response = cluster.export(headers, body).await;
     assert_eq!(response.status, StatusCode::OK, "gRPC answers are always 200");
     assert_eq!(response.header("content-type"), Some("application/grpc"));
     response.grpc_status().code()
@@ -122,7 +112,7 @@ async fn code(cluster: &Cluster, headers: &[(&str, &str)], body: Vec<u8>) -> Cod
 #[tokio::test]
 async fn a_success_has_a_message_and_a_trailer() {
     let cluster = Cluster::single();
-    let response = export(&cluster, &[], frame(false, &request(&[span(1, 1, "a")]))).await;
+    let response = cluster.export(&[], frame(false, &request(&[span(1, 1, "a")]))).await;
     assert_eq!(&response.body[..], [0, 0, 0, 0, 0]);
     assert_eq!(response.trailers["grpc-status"], "0");
     assert_eq!(cluster.shards.spans().len(), 1);
@@ -130,12 +120,11 @@ async fn a_success_has_a_message_and_a_trailer() {
 
 #[tokio::test]
 async fn permanent_errors_are_not_retryable() {
-    let config = DistributorConfig {
+    let cluster = Cluster::with(DistributorConfig {
         body_bytes_max: Size(10_000),
         decompressed_bytes_max: Size(20_000),
         ..DistributorConfig::default()
-    };
-    let cluster = Cluster::new(1, false, config);
+    });
     let good = request(&[span(1, 1, "a")]);
     let large = vec![0; 20_001];
     for (expected, headers, body) in [
@@ -153,7 +142,7 @@ async fn permanent_errors_are_not_retryable() {
     ] {
         assert_eq!(code(&cluster, headers, body).await, expected, "{headers:?}");
     }
-    let response = export(&cluster, &[("grpc-encoding", "br")], frame(true, &good)).await;
+    let response = cluster.export(&[("grpc-encoding", "br")], frame(true, &good)).await;
     let accepted = response.header("grpc-accept-encoding");
     assert_eq!(accepted, Some("gzip,zstd,deflate,snappy,lz4,identity"));
 }
@@ -189,11 +178,10 @@ async fn the_metadata_names_the_tenant() {
 
 #[tokio::test]
 async fn transient_errors_carry_retry_info() {
-    let config = DistributorConfig {
+    let cluster = Cluster::with(DistributorConfig {
         leader_wait: HumanDuration::seconds(0),
         ..DistributorConfig::default()
-    };
-    let cluster = Cluster::new(1, false, config);
+    });
     let delay = Duration::from_millis(700);
     let body = frame(false, &request(&[span(1, 1, "a")]));
     for (kind, code) in [
@@ -204,7 +192,7 @@ async fn transient_errors_carry_retry_info() {
     ] {
         let error = ServiceError::new(kind, "x", "text").retry_after(delay);
         cluster.shards.set_behaviour(0, ShardBehaviour::Refuse(error));
-        let status = export(&cluster, &[], body.clone()).await.grpc_status();
+        let status = cluster.export(&[], body.clone()).await.grpc_status();
         assert_eq!(status.code(), code, "{kind}");
         assert!(retry_delay(status.details()).is_some(), "{kind}");
         if kind == ErrorKind::Overloaded {
@@ -219,11 +207,7 @@ async fn the_clients_deadline_is_kept() {
     cluster.shards.set_behaviour(0, ShardBehaviour::Hang);
     let body = frame(false, &request(&[span(1, 1, "a")]));
     let pending = code(&cluster, &[("grpc-timeout", "100m")], body);
-    tokio::pin!(pending);
-    tokio::select! {
-        _ = &mut pending => panic!("the shard hangs"),
-        () = cluster.shards.arrived() => {}
-    }
+    let mut pending = cluster.shards.until_hanging(pending).await;
     cluster.time.advance(Duration::from_millis(99));
     assert!(futures::poll!(&mut pending).is_pending());
     cluster.time.advance(Duration::from_millis(1));
@@ -237,10 +221,7 @@ async fn the_clients_deadline_is_kept() {
 #[tokio::test]
 async fn other_calls_and_content_types_are_refused() {
     let cluster = Cluster::single();
-    let other =
-        Request::post("/some.other.Service/Call").header("content-type", "application/grpc");
-    let response = cluster.send(other.body(Body::empty()).unwrap()).await;
+    let response = cluster.post_to("/some.other.Service/Call", &[GRPC], "").await;
     assert_eq!(response.grpc_status().code(), Code::Unimplemented);
-    let plain = Request::post(PATH).body(Body::empty()).unwrap();
-    assert_eq!(cluster.send(plain).await.status, StatusCode::NOT_FOUND);
+    assert_eq!(cluster.post_to(EXPORT_PATH, &[], "").await.status, StatusCode::NOT_FOUND);
 }

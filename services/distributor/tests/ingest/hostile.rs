@@ -10,41 +10,27 @@ use clew_distributor::DistributorConfig;
 use clew_runtime::units::ByteSize as Size;
 use futures::StreamExt;
 use http::StatusCode;
-use hyper::body::Frame;
 use proptest::prelude::*;
 
-use crate::cluster::{Cluster, JSON, PROTOBUF, post};
+use crate::cluster::{Cluster, JSON, PROTOBUF, block_on};
+use crate::encoders::{gzip, zstd};
 use crate::otlp::{
-    gzip, json_request, nested_span, partial_success, request, request_with_resource, resource,
-    span, status, zstd,
+    json_request, nested_span, partial_success, request, request_with_resource, resource, span,
+    status,
 };
-
-/// 64 MiB of zeros, compressed. That is far more than any limit in the test.
-fn bomb(coding: &str) -> Vec<u8> {
-    let mut zeros = std::io::Read::take(std::io::repeat(0), 64 << 20);
-    let mut out = Vec::new();
-    if coding == "gzip" {
-        let mut writer = flate2::write::GzEncoder::new(&mut out, flate2::Compression::fast());
-        std::io::copy(&mut zeros, &mut writer).unwrap();
-        writer.finish().unwrap();
-    } else {
-        zstd::stream::copy_encode(zeros, &mut out, 1).unwrap();
-    }
-    out
-}
 
 #[tokio::test]
 async fn decompression_bombs_are_rejected_early() {
     // The limit on bytes in flight is counted, so passing it would be "busy", not "too large".
-    let config = DistributorConfig {
+    let cluster = Cluster::with(DistributorConfig {
         body_bytes_max: Size::mebi(8),
         decompressed_bytes_max: Size::mebi(1),
         bytes_in_flight_max: Size::mebi(12),
         ..DistributorConfig::default()
-    };
-    let cluster = Cluster::new(1, false, config);
-    for coding in ["gzip", "zstd"] {
-        let body = bomb(coding);
+    });
+    // Far more than any limit in the test.
+    let zeros = vec![0; 64 << 20];
+    for (coding, body) in [("gzip", gzip(&zeros)), ("zstd", zstd(&zeros))] {
         for content_type in [PROTOBUF, JSON] {
             let headers = [content_type, ("content-encoding", coding)];
             let response = cluster.post(&headers, body.clone()).await;
@@ -57,14 +43,15 @@ async fn decompression_bombs_are_rejected_early() {
 
 #[tokio::test]
 async fn bodies_are_bounded_with_and_without_a_length() {
-    let config = DistributorConfig { body_bytes_max: Size(1_000), ..DistributorConfig::default() };
-    let cluster = Cluster::new(1, false, config);
+    let cluster = Cluster::with(DistributorConfig {
+        body_bytes_max: Size(1_000),
+        ..DistributorConfig::default()
+    });
     let response = cluster.post_protobuf(vec![0; 1_001]).await;
     assert_eq!(response.status, StatusCode::PAYLOAD_TOO_LARGE);
-    let endless = futures::stream::repeat_with(|| {
-        Ok::<_, Infallible>(Frame::data(Bytes::from_static(&[7; 100])))
-    });
-    let body = Body::new(http_body_util::StreamBody::new(endless));
+    let endless =
+        futures::stream::repeat_with(|| Ok::<_, Infallible>(Bytes::from_static(&[7; 100])));
+    let body = Body::from_stream(endless);
     let response = cluster.post_protobuf(body).await;
     assert_eq!(response.status, StatusCode::PAYLOAD_TOO_LARGE);
     assert_eq!(status(&response.body).0, 3);
@@ -76,16 +63,17 @@ fn counted_body(chunks: usize) -> (Body, Arc<AtomicUsize>) {
     let counter = taken.clone();
     let stream = futures::stream::iter(0..chunks).map(move |_| {
         counter.fetch_add(1, Ordering::Relaxed);
-        Ok::<_, Infallible>(Frame::data(Bytes::from_static(&[7; 1_024])))
+        Ok::<_, Infallible>(Bytes::from_static(&[7; 1_024]))
     });
-    (Body::new(http_body_util::StreamBody::new(stream)), taken)
+    (Body::from_stream(stream), taken)
 }
 
 #[tokio::test]
 async fn a_refused_body_is_drained() {
-    let config =
-        DistributorConfig { body_bytes_max: Size(4 << 10), ..DistributorConfig::default() };
-    let cluster = Cluster::new(1, false, config);
+    let cluster = Cluster::with(DistributorConfig {
+        body_bytes_max: Size(4 << 10),
+        ..DistributorConfig::default()
+    });
     let refused = [
         (PROTOBUF, "identity", StatusCode::PAYLOAD_TOO_LARGE),
         (PROTOBUF, "br", StatusCode::UNSUPPORTED_MEDIA_TYPE),
@@ -111,14 +99,14 @@ async fn a_refused_body_is_drained() {
 #[tokio::test]
 async fn a_body_that_stops_coming_is_given_up() {
     let cluster = Cluster::single();
-    let (frames, stream) = tokio::sync::mpsc::channel::<Result<Frame<Bytes>, Infallible>>(1);
+    let (frames, stream) = tokio::sync::mpsc::channel::<Result<Bytes, Infallible>>(1);
     let stream = futures::stream::unfold(stream, |mut stream| async move {
         stream.recv().await.map(|frame| (frame, stream))
     });
-    let body = Body::new(http_body_util::StreamBody::new(stream));
-    let pending = cluster.send(post(&[PROTOBUF], body));
+    let body = Body::from_stream(stream);
+    let pending = cluster.post_protobuf(body);
     tokio::pin!(pending);
-    frames.send(Ok(Frame::data(Bytes::from_static(b"\n")))).await.unwrap();
+    frames.send(Ok(Bytes::from_static(b"\n"))).await.unwrap();
     assert!(futures::poll!(&mut pending).is_pending());
     cluster.time.advance(DistributorConfig::default().body_stall_max.0);
     let response = pending.await;
@@ -128,22 +116,21 @@ async fn a_body_that_stops_coming_is_given_up() {
 
 /// A body that stalls after its first bytes.
 fn stalled(bytes: usize) -> Body {
-    let first = Ok::<_, Infallible>(Frame::data(Bytes::from(vec![7; bytes])));
+    let first = Ok::<_, Infallible>(Bytes::from(vec![7; bytes]));
     let stream = futures::stream::iter([first]).chain(futures::stream::pending());
-    Body::new(http_body_util::StreamBody::new(stream))
+    Body::from_stream(stream)
 }
 
 #[tokio::test]
 async fn stalled_bodies_do_not_block_other_requests() {
-    let config = DistributorConfig {
+    let cluster = Cluster::with(DistributorConfig {
         body_bytes_max: Size::mebi(8),
         decompressed_bytes_max: Size::mebi(8),
         bytes_in_flight_max: Size::mebi(42),
         ..DistributorConfig::default()
-    };
-    let cluster = Cluster::new(1, false, config);
+    });
     let mut waiting: Vec<_> =
-        (0..20).map(|_| Box::pin(cluster.send(post(&[PROTOBUF], stalled(4 << 20))))).collect();
+        (0..20).map(|_| Box::pin(cluster.post_protobuf(stalled(4 << 20)))).collect();
     for pending in &mut waiting {
         assert!(futures::poll!(pending.as_mut()).is_pending());
         let healthy = cluster.post_protobuf(request(&[span(1, 1, "a")])).await;
@@ -192,8 +179,7 @@ async fn a_truncated_body_is_bad_data_or_a_shorter_request() {
 
 #[tokio::test]
 async fn too_many_spans_are_refused() {
-    let cluster =
-        Cluster::new(1, false, DistributorConfig { spans_max: 3, ..DistributorConfig::default() });
+    let cluster = Cluster::with(DistributorConfig { spans_max: 3, ..DistributorConfig::default() });
     let spans: Vec<_> = (1..=4).map(|n| span(n, 1, "a")).collect();
     let response = cluster.post_protobuf(request(&spans)).await;
     assert_eq!(response.status, StatusCode::BAD_REQUEST);
@@ -237,8 +223,7 @@ proptest! {
             _ => body,
         };
         let headers = [if json { JSON } else { PROTOBUF }, ("content-encoding", coding)];
-        let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
-        let response = runtime.block_on(Cluster::single().post(&headers, body));
+        let response = block_on(Cluster::single().post(&headers, body));
         prop_assert!(matches!(response.status, StatusCode::OK | StatusCode::BAD_REQUEST));
     }
 }

@@ -5,7 +5,7 @@ use clew_distributor::DistributorConfig;
 use http::{Request, StatusCode};
 use serde_json::json;
 
-use crate::cluster::{Cluster, EPOCH, JSON, PROTOBUF, TestResponse, post};
+use crate::cluster::{Cluster, EPOCH, JSON, PROTOBUF, TestResponse};
 use crate::otlp::{
     CODINGS, json_request, partial_success, raw_span, request, span, status, trace_id,
 };
@@ -51,23 +51,12 @@ async fn a_bad_span_is_rejected_alone_and_counted() {
     assert_eq!(rejected, 2);
     assert!(message.contains("invalid_trace_id") && message.contains("invalid_span_id"));
     assert_eq!(cluster.shards.spans(), [span(1, 1, "good")]);
-    let tenant = "tenant=\"single-tenant\"";
-    for (name, count) in [
-        (format!("clew_distributor_spans_received_total{{{tenant}}}"), 3.0),
-        (
-            format!(
-                "clew_distributor_spans_rejected_total{{reason=\"invalid_trace_id\",{tenant}}}"
-            ),
-            1.0,
-        ),
-        (
-            "clew_distributor_requests_total{code=\"200\",protocol=\"http_protobuf\"}".to_owned(),
-            1.0,
-        ),
-        ("clew_distributor_inflight_bytes".to_owned(), 0.0),
-    ] {
-        assert_eq!(cluster.metric(&name), Some(count), "{name}");
-    }
+    let metric = |name: &str| cluster.metric(&format!("clew_distributor_{name}"));
+    assert_eq!(metric(r#"spans_received_total{tenant="single-tenant"}"#), Some(3.0));
+    let rejected = r#"spans_rejected_total{reason="invalid_trace_id",tenant="single-tenant"}"#;
+    assert_eq!(metric(rejected), Some(1.0));
+    assert_eq!(metric(r#"requests_total{code="200",protocol="http_protobuf"}"#), Some(1.0));
+    assert_eq!(metric("inflight_bytes"), Some(0.0));
 }
 
 #[tokio::test]
@@ -209,8 +198,7 @@ async fn browsers_may_send_from_the_allowed_origins() {
     assert_eq!(allows(&cluster.send(elsewhere).await), (None, None));
 
     let cors_origins = vec!["https://*.example".to_owned()];
-    let cluster =
-        Cluster::new(1, false, DistributorConfig { cors_origins, ..DistributorConfig::default() });
+    let cluster = Cluster::with(DistributorConfig { cors_origins, ..DistributorConfig::default() });
     for (origin, allowed) in [
         ("https://shop.example", Some("https://shop.example")),
         ("https://shop.example.evil.org", None),
@@ -263,7 +251,7 @@ async fn the_same_body_can_be_sent_again() {
     let cluster = Cluster::single();
     let body = request(&[span(1, 1, "a")]);
     for _ in 0..2 {
-        assert_eq!(cluster.send(post(&[PROTOBUF], body.clone())).await.status, StatusCode::OK);
+        assert_eq!(cluster.post_protobuf(body.clone()).await.status, StatusCode::OK);
     }
     assert_eq!(cluster.shards.spans().len(), 2);
 }

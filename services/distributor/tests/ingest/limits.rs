@@ -14,7 +14,7 @@ use crate::otlp::{json_request, request, span, status};
 
 #[tokio::test]
 async fn an_overloaded_shard_is_answered_429_with_its_hint() {
-    let cluster = Cluster::new(4, false, DistributorConfig::default());
+    let cluster = Cluster::with_shards(4);
     let delay = Duration::from_millis(1_500);
     let error = ServiceError::new(ErrorKind::Overloaded, "head_full", "the head is full");
     for shard in 0..4 {
@@ -39,20 +39,15 @@ async fn an_overloaded_shard_is_answered_429_with_its_hint() {
 
 #[tokio::test]
 async fn requests_in_flight_are_bounded() {
-    let config = DistributorConfig {
+    let cluster = Cluster::with(DistributorConfig {
         requests_in_flight_max: 1,
         retry_after: HumanDuration::seconds(3),
         ..DistributorConfig::default()
-    };
-    let cluster = Cluster::new(1, false, config);
+    });
     cluster.shards.set_behaviour(0, ShardBehaviour::Hang);
     let body = request(&[span(1, 1, "a")]);
     let first = cluster.post_protobuf(body.clone());
-    tokio::pin!(first);
-    tokio::select! {
-        _ = &mut first => panic!("the shard hangs"),
-        () = cluster.shards.arrived() => {}
-    }
+    let first = cluster.shards.until_hanging(first).await;
     let second = cluster.post_protobuf(body.clone()).await;
     assert_eq!(second.status, StatusCode::TOO_MANY_REQUESTS);
     assert_eq!(second.header("retry-after"), Some("3"));
@@ -64,14 +59,13 @@ async fn requests_in_flight_are_bounded() {
 
 #[tokio::test]
 async fn bytes_in_flight_are_bounded() {
-    let config = DistributorConfig {
+    let cluster = Cluster::with(DistributorConfig {
         body_bytes_max: Size(2_000),
         decompressed_bytes_max: Size(2_000),
         bytes_in_flight_max: Size(10_000),
         linger_max: HumanDuration::seconds(0),
         ..DistributorConfig::default()
-    };
-    let cluster = Cluster::new(1, false, config);
+    });
     cluster.shards.set_behaviour(0, ShardBehaviour::Hang);
     // Names that do not compress, so that the batches are as large as the bodies.
     let body = |n: u64| {

@@ -5,6 +5,7 @@
 
 mod cluster;
 mod combining;
+mod encoders;
 mod faults;
 mod formats;
 mod grpc;

@@ -1,12 +1,12 @@
 //! Building OTLP requests and reading the responses, by field numbers.
 
-use std::io::Write;
-
 use bytes::Bytes;
 use clew_model::TraceId;
 use clew_model::otlp::writer::{encode_request, encode_resource};
 use clew_model::wire::{ProtobufReader, put_bytes_field, put_len_header, put_varint_field};
 use serde_json::{Value, json};
+
+use crate::encoders::{deflate, gzip, lz4, snappy, snappy_framed, zlib, zstd};
 
 /// A trace id made of a number.
 pub(crate) fn trace_id(n: u32) -> TraceId {
@@ -73,44 +73,6 @@ pub(crate) fn json_request(trace: u32, id: u64, name: &str) -> Value {
         "kind": 2,
     });
     json!({ "resourceSpans": [{ "scopeSpans": [{ "spans": [span] }] }] })
-}
-
-pub(crate) fn gzip(plain: &[u8]) -> Vec<u8> {
-    let mut writer = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
-    writer.write_all(plain).unwrap();
-    writer.finish().unwrap()
-}
-
-pub(crate) fn zstd(plain: &[u8]) -> Vec<u8> {
-    zstd::encode_all(plain, 1).unwrap()
-}
-
-fn zlib(plain: &[u8]) -> Vec<u8> {
-    let mut writer = flate2::write::ZlibEncoder::new(Vec::new(), flate2::Compression::fast());
-    writer.write_all(plain).unwrap();
-    writer.finish().unwrap()
-}
-
-fn deflate(plain: &[u8]) -> Vec<u8> {
-    let mut writer = flate2::write::DeflateEncoder::new(Vec::new(), flate2::Compression::fast());
-    writer.write_all(plain).unwrap();
-    writer.finish().unwrap()
-}
-
-fn snappy(plain: &[u8]) -> Vec<u8> {
-    snap::raw::Encoder::new().compress_vec(plain).unwrap()
-}
-
-fn snappy_framed(plain: &[u8]) -> Vec<u8> {
-    let mut writer = snap::write::FrameEncoder::new(Vec::new());
-    writer.write_all(plain).unwrap();
-    writer.into_inner().unwrap()
-}
-
-fn lz4(plain: &[u8]) -> Vec<u8> {
-    let mut writer = lz4_flex::frame::FrameEncoder::new(Vec::new());
-    writer.write_all(plain).unwrap();
-    writer.finish().unwrap()
 }
 
 pub(crate) type Encode = fn(&[u8]) -> Vec<u8>;

@@ -6,7 +6,7 @@ use clew_distributor::{DistributorConfig, RedactionConfig};
 use clew_runtime::StopToken;
 use http::StatusCode;
 
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, PROTOBUF};
 use crate::otlp::{request_with_resource, resource, span};
 
 #[tokio::test]
@@ -17,8 +17,7 @@ async fn rules_in_a_file_change_while_spans_arrive() {
     let rules = vec!["drop token".to_owned()];
     let file = path.display().to_string();
     let redaction = RedactionConfig { rules, file, ..RedactionConfig::default() };
-    let cluster =
-        Cluster::new(1, false, DistributorConfig { redaction, ..DistributorConfig::default() });
+    let cluster = Cluster::with(DistributorConfig { redaction, ..DistributorConfig::default() });
     let mut watching = cluster.distributor.run(StopToken::new());
     assert!(futures::poll!(&mut watching).is_pending());
     let mut after = async |text: &str| {
@@ -27,8 +26,7 @@ async fn rules_in_a_file_change_while_spans_arrive() {
         assert!(futures::poll!(&mut watching).is_pending());
         let attributes = [resource("nickname", "hunter2"), resource("token", "t0ken")].concat();
         let body = request_with_resource(&attributes, &[span(1, 1, "a")]);
-        let headers = [("content-type", "application/x-protobuf")];
-        assert_eq!(cluster.post(&headers, body).await.status, StatusCode::OK);
+        assert_eq!(cluster.post_protobuf(body).await.status, StatusCode::OK);
         let stored = cluster.shards.stored().pop().unwrap().traces;
         let stored = String::from_utf8_lossy(&stored).into_owned();
         [stored.contains("hunter2"), stored.contains("t0ken")]
@@ -56,7 +54,7 @@ async fn rules_apply_before_spans_are_stored() {
     let body =
         request_with_resource(&resource("nickname", "hunter2"), &[span(1, 1, "GET secret-17")]);
     for tenant in ["a", "b"] {
-        let headers = [("content-type", "application/x-protobuf"), ("x-scope-orgid", tenant)];
+        let headers = [PROTOBUF, ("x-scope-orgid", tenant)];
         assert_eq!(cluster.post(&headers, body.clone()).await.status, StatusCode::OK);
     }
     for stored in cluster.shards.stored() {
@@ -82,12 +80,11 @@ async fn rules_apply_before_spans_are_stored() {
 async fn secrets_are_masked_unless_that_is_turned_off() {
     let off = RedactionConfig { mask_secrets: false, ..RedactionConfig::default() };
     for (redaction, password) in [(RedactionConfig::default(), "***"), (off, "hunter2")] {
-        let config = DistributorConfig { redaction, ..DistributorConfig::default() };
-        let cluster = Cluster::new(1, false, config);
+        let cluster =
+            Cluster::with(DistributorConfig { redaction, ..DistributorConfig::default() });
         let attributes = resource("db.url", "postgres://shop:hunter2@db");
         let body = request_with_resource(&attributes, &[span(1, 1, "a")]);
-        let headers = [("content-type", "application/x-protobuf")];
-        assert_eq!(cluster.post(&headers, body).await.status, StatusCode::OK);
+        assert_eq!(cluster.post_protobuf(body).await.status, StatusCode::OK);
         let stored = cluster.shards.stored().pop().unwrap().traces;
         let stored = String::from_utf8_lossy(&stored).into_owned();
         assert!(stored.contains(&format!("postgres://shop:{password}@db")), "{stored}");

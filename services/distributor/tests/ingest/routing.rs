@@ -1,21 +1,15 @@
 //! Every accepted span goes to exactly one shard, and a trace always to the same one.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use clew_distributor::DistributorConfig;
 use clew_model::{TenantId, TraceId};
-use clew_ring::{Ring, ShardId};
 use clew_runtime::units::ByteSize as Size;
 use http::StatusCode;
 use proptest::prelude::*;
 
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, block_on};
 use crate::otlp::{request, request_with_resource, resource, span};
-
-fn run<F: Future>(future: F) -> F::Output {
-    tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(future)
-}
 
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(60))]
@@ -32,19 +26,17 @@ proptest! {
         for traces in requests {
             let spans: Vec<Vec<u8>> =
                 traces.iter().map(|trace| { sent.push(*trace); span(*trace, sent.len() as u64, "a") }).collect();
-            let response = run(cluster.post_protobuf(request(&spans)));
+            let response = block_on(cluster.post_protobuf(request(&spans)));
             prop_assert_eq!(response.status, StatusCode::OK);
         }
         let mut expected: Vec<Vec<u8>> =
             sent.iter().zip(1..).map(|(trace, id)| span(*trace, id, "a")).collect();
         expected.sort();
         prop_assert_eq!(cluster.shards.spans(), expected);
-        let ring = Ring::new(Arc::new(cluster.map.clone()));
         for stored in cluster.shards.stored() {
             prop_assert!(!stored.fallback);
             for (trace_id, _) in stored.spans {
-                let candidates = ring.candidate_shards(&TenantId::single(), trace_id, 0);
-                prop_assert_eq!(candidates.home, ShardId(stored.shard));
+                prop_assert_eq!(cluster.candidates(&TenantId::single(), trace_id)[0], stored.shard);
             }
         }
     }
@@ -52,7 +44,7 @@ proptest! {
 
 #[tokio::test]
 async fn a_node_is_called_once_for_all_shards_that_it_leads() {
-    let cluster = Cluster::new(12, false, DistributorConfig::default());
+    let cluster = Cluster::with_shards(12);
     let spans: Vec<_> = (0..400).map(|n| span(n, 1, "a")).collect();
     assert_eq!(cluster.post_protobuf(request(&spans)).await.status, StatusCode::OK);
     assert_eq!(cluster.shards.stored().len(), 12);
@@ -62,7 +54,7 @@ async fn a_node_is_called_once_for_all_shards_that_it_leads() {
 
 #[tokio::test]
 async fn traces_spread_over_the_shards() {
-    let cluster = Cluster::new(4, false, DistributorConfig::default());
+    let cluster = Cluster::with_shards(4);
     let spans: Vec<_> = (0..400).map(|n| span(n, 1, "a")).collect();
     assert_eq!(cluster.post_protobuf(request(&spans)).await.status, StatusCode::OK);
     let mut by_shard: BTreeMap<u32, usize> = BTreeMap::new();
@@ -75,15 +67,15 @@ async fn traces_spread_over_the_shards() {
 
 #[tokio::test]
 async fn batches_are_cut_and_each_has_its_resource() {
-    let config = DistributorConfig { batch_bytes_max: Size(2_000), ..DistributorConfig::default() };
-    let cluster = Cluster::new(1, false, config);
+    let cluster = Cluster::with(DistributorConfig {
+        batch_bytes_max: Size(2_000),
+        ..DistributorConfig::default()
+    });
     let name = "n".repeat(100);
     let spans: Vec<_> = (0..200).map(|n| span(n / 10, u64::from(n) + 1, &name)).collect();
     let resource = resource("service.name", "checkout");
-    assert_eq!(
-        cluster.post_protobuf(request_with_resource(&resource, &spans)).await.status,
-        StatusCode::OK
-    );
+    let response = cluster.post_protobuf(request_with_resource(&resource, &spans)).await;
+    assert_eq!(response.status, StatusCode::OK);
     let stored = cluster.shards.stored();
     assert!(stored.len() > 10);
     for batch in &stored {
@@ -98,7 +90,7 @@ async fn batches_are_cut_and_each_has_its_resource() {
 
 #[tokio::test]
 async fn a_large_request_passes_through_whole() {
-    let cluster = Cluster::new(16, false, DistributorConfig::default());
+    let cluster = Cluster::with_shards(16);
     let name = "n".repeat(500);
     let spans: Vec<_> = (0..20_000).map(|n| span(n / 20, u64::from(n) + 1, &name)).collect();
     let mut expected = spans.clone();

@@ -30,12 +30,8 @@ fn batch_entry(index: u64, tenant: &str, spans: &[(u8, u8)], logs: bool) -> Comm
         logs,
         ..Batch::default()
     };
-    CommittedEntry {
-        log_id: log_id(index),
-        data: Some(Bytes::from(
-            LogEntry { batches: vec![batch], flushed: Vec::new() }.encode_to_vec(),
-        )),
-    }
+    let entry = LogEntry { batches: vec![batch], flushed: Vec::new() };
+    CommittedEntry { log_id: log_id(index), data: Some(entry.encode_to_vec().into()) }
 }
 
 fn log_id(index: u64) -> LogId {

@@ -10,15 +10,16 @@ use clew_proto::shard::v1::{Batch, LogEntry};
 use proptest::prelude::*;
 use prost::Message;
 
+/// An entry with `count` batches of compressed traces, each of which claims `raw_bytes`.
+fn encode_entry(traces: &[u8], raw_bytes: u64, count: usize) -> Vec<u8> {
+    let traces = Bytes::from(zstd::bulk::compress(traces, 1).unwrap());
+    let batch = Batch { tenant: "a".to_owned(), raw_bytes, traces, ..Batch::default() };
+    LogEntry { batches: vec![batch; count], flushed: Vec::new() }.encode_to_vec()
+}
+
 fn good_entry() -> Vec<u8> {
     let traces = encode_request(&[], [SpanWriter::new([7; 16], [8; 8]).finish()]);
-    let batch = Batch {
-        tenant: "a".to_owned(),
-        raw_bytes: traces.len() as u64,
-        traces: Bytes::from(zstd::bulk::compress(&traces, 1).unwrap()),
-        ..Batch::default()
-    };
-    LogEntry { batches: vec![batch.clone(), batch], flushed: Vec::new() }.encode_to_vec()
+    encode_entry(&traces, traces.len() as u64, 2)
 }
 
 #[test]
@@ -28,15 +29,9 @@ fn a_good_entry_is_read() {
 
 #[test]
 fn a_batch_that_claims_to_be_huge_is_refused_before_it_is_decompressed() {
-    let bomb = zstd::bulk::compress(&vec![0; 64 << 20], 1).unwrap();
+    let bomb = vec![0; 64 << 20];
     for raw_bytes in [u64::MAX, 1 << 40, 64] {
-        let batch = Batch {
-            tenant: "a".to_owned(),
-            raw_bytes,
-            traces: Bytes::from(bomb.clone()),
-            ..Batch::default()
-        };
-        let entry = LogEntry { batches: vec![batch], flushed: Vec::new() }.encode_to_vec();
+        let entry = encode_entry(&bomb, raw_bytes, 1);
         assert_eq!(read_entry(&Bytes::from(entry)), (0, 1));
     }
 }

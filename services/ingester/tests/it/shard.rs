@@ -15,6 +15,7 @@ use clew_catalog::{
     NodeId, ObjectMeta, RoleSet, ShardId, SharedTopology, plan_placements,
 };
 use clew_ingester::{Ingester, IngesterConfig, IngesterDeps};
+use clew_model::otlp::SpanView;
 use clew_model::otlp::writer::{SpanWriter, encode_request};
 use clew_model::{TenantId, Trace, UnixNanos};
 use clew_net::rpc::{Channel, ChannelPool};
@@ -34,6 +35,7 @@ use clew_raft::{LogOptions, LogStore, NoPeers, RaftHost};
 use clew_runtime::units::HumanDuration;
 use clew_runtime::{Deps, ServiceError, StopToken};
 use parking_lot::Mutex;
+use tempfile::TempDir;
 use tokio::sync::watch;
 use tonic::{Request, Response, Status};
 
@@ -45,11 +47,8 @@ struct FakeMetastore(Arc<Mutex<CatalogState>>, watch::Sender<SharedTopology>, Du
 impl FakeMetastore {
     fn apply_next(&self, command: &[u8]) -> (u64, CommandOutcome) {
         let mut state = self.0.lock();
-        let mut apply = |command: &[u8]| {
-            let revision = state.revision() + 1;
-            (revision, state.apply(revision, command))
-        };
-        let answer = apply(command);
+        let revision = state.revision() + 1;
+        let outcome = state.apply(revision, command);
         let topology = state.topology();
         let alive = topology.nodes.iter().map(|info| info.node.clone()).collect();
         for command in plan_placements(&topology, &alive) {
@@ -57,7 +56,7 @@ impl FakeMetastore {
             state.apply(revision, &command.encode(UnixNanos(1)));
         }
         self.1.send_replace(Arc::new(state.topology()));
-        answer
+        (revision, outcome)
     }
 }
 
@@ -105,10 +104,22 @@ struct RunningIngester {
 }
 
 /// A new cluster with the default settings.
-async fn start_new() -> (tempfile::TempDir, RunningIngester) {
+async fn start_new() -> (TempDir, RunningIngester) {
+    start_with(IngesterConfig::default()).await
+}
+
+async fn start_with(config: IngesterConfig) -> (TempDir, RunningIngester) {
     let dir = tempfile::tempdir().unwrap();
-    let running = start(dir.path(), new_catalog(), IngesterConfig::default()).await;
+    let running = start(dir.path(), new_catalog(), config).await;
     (dir, running)
+}
+
+/// What an ingester leaves that has flushed the span 1 of trace 1, and ended.
+async fn ended_after_a_flush() -> (TempDir, FakeMetastore) {
+    let (dir, mut running) = start_new().await;
+    running.append("a", &[(1, 1)]).await;
+    running.flush().await;
+    (dir, running.end().await)
 }
 
 async fn start(
@@ -153,10 +164,12 @@ fn new_catalog() -> FakeMetastore {
 }
 
 impl RunningIngester {
-    async fn end(self) {
+    /// Returns the metastore, for the next start.
+    async fn end(self) -> FakeMetastore {
         self.stop.stop();
         self.deps.tasks.finish().await;
         self.store.close();
+        self.metastore
     }
 
     async fn append(&mut self, tenant: &str, spans: &[(u8, u8)]) {
@@ -295,16 +308,11 @@ fn batch(tenant: &str, spans: &[(u8, u8)]) -> Batch {
 }
 
 fn decode_span_ids(traces: &Bytes) -> Vec<(u8, u8)> {
-    let mut spans: Vec<(u8, u8)> = Trace::decode(traces)
-        .unwrap()
-        .iter()
-        .flat_map(|trace| {
-            trace.spans.iter().map(|span| {
-                let view = clew_model::otlp::SpanView::parse(&span.bytes).unwrap();
-                (trace.id.0[0], view.span_id[0])
-            })
-        })
-        .collect();
+    let mut spans = Vec::new();
+    for trace in Trace::decode(traces).unwrap() {
+        let views = trace.spans.iter().map(|span| SpanView::parse(&span.bytes).unwrap());
+        spans.extend(views.map(|view| (trace.id.0[0], view.span_id[0])));
+    }
     spans.sort_unstable();
     spans
 }
@@ -433,13 +441,11 @@ async fn a_trace_that_goes_on_after_a_flush_is_named_as_split() {
 
 #[tokio::test]
 async fn a_restart_reads_the_log_back_from_the_watermark() {
-    let dir = tempfile::tempdir().unwrap();
-    let metastore = new_catalog();
-    let mut first = start(dir.path(), metastore.clone(), IngesterConfig::default()).await;
+    let (dir, mut first) = start_new().await;
     first.append("a", &[(1, 1)]).await;
     first.flush().await;
     first.append("a", &[(1, 2), (2, 1)]).await;
-    first.end().await;
+    let metastore = first.end().await;
     let mut again = start(dir.path(), metastore, IngesterConfig::default()).await;
     let watermark = again.watermark().1;
     assert_eq!(again.head("a", watermark, &[1, 2]).await, [(1, 2), (2, 1)]);
@@ -450,12 +456,7 @@ async fn a_restart_reads_the_log_back_from_the_watermark() {
 
 #[tokio::test]
 async fn after_a_long_outage_the_horizon_counts_from_the_last_flush() {
-    let dir = tempfile::tempdir().unwrap();
-    let mut metastore = new_catalog();
-    let mut first = start(dir.path(), metastore.clone(), IngesterConfig::default()).await;
-    first.append("a", &[(1, 1)]).await;
-    first.flush().await;
-    first.end().await;
+    let (dir, mut metastore) = ended_after_a_flush().await;
     metastore.2 = Duration::from_secs(5 * 3_600);
     let mut again = start(dir.path(), metastore, IngesterConfig::default()).await;
     // A flush waits until the filters are loaded.
@@ -467,23 +468,20 @@ async fn after_a_long_outage_the_horizon_counts_from_the_last_flush() {
 }
 
 /// An ingester that has flushed the traces 1 and 2, and only has the filter of the second.
-async fn start_with_expired_filter(dir: &Path) -> RunningIngester {
-    let config = IngesterConfig {
-        trace_horizon: HumanDuration(Duration::ZERO),
-        ..IngesterConfig::default()
-    };
-    let mut running = start(dir, new_catalog(), config).await;
+async fn start_with_expired_filter() -> (TempDir, RunningIngester) {
+    let trace_horizon = HumanDuration(Duration::ZERO);
+    let (dir, mut running) =
+        start_with(IngesterConfig { trace_horizon, ..Default::default() }).await;
     for trace in [1, 2] {
         running.append("a", &[(trace, 1)]).await;
         running.flush().await;
     }
-    running
+    (dir, running)
 }
 
 #[tokio::test]
 async fn late_traces_count_as_split_until_their_flush_has_checked_them() {
-    let dir = tempfile::tempdir().unwrap();
-    let mut running = start_with_expired_filter(dir.path()).await;
+    let (_dir, mut running) = start_with_expired_filter().await;
     running.append("a", &[(1, 1), (7, 1)]).await;
     running.append("b", &[(1, 1)]).await;
     assert_eq!(running.split_in_head("a").await, [1, 7]);
@@ -495,8 +493,7 @@ async fn late_traces_count_as_split_until_their_flush_has_checked_them() {
 
 #[tokio::test]
 async fn late_traces_that_cannot_be_checked_are_marked() {
-    let dir = tempfile::tempdir().unwrap();
-    let mut running = start_with_expired_filter(dir.path()).await;
+    let (dir, mut running) = start_with_expired_filter().await;
     let oldest = running.metastore.0.lock().objects().next().unwrap().key.to_string();
     std::fs::remove_file(dir.path().join("bucket").join(oldest)).unwrap();
     running.append("a", &[(1, 1), (7, 1)]).await;
@@ -507,12 +504,7 @@ async fn late_traces_that_cannot_be_checked_are_marked() {
 
 #[tokio::test]
 async fn filters_that_could_not_be_read_are_read_later() {
-    let dir = tempfile::tempdir().unwrap();
-    let metastore = new_catalog();
-    let mut first = start(dir.path(), metastore.clone(), IngesterConfig::default()).await;
-    first.append("a", &[(1, 1)]).await;
-    first.flush().await;
-    first.end().await;
+    let (dir, metastore) = ended_after_a_flush().await;
     let object = metastore.0.lock().objects().next().unwrap().key.to_string();
     let (object, away) = (dir.path().join("bucket").join(object), dir.path().join("away"));
     std::fs::rename(&object, &away).unwrap();
@@ -527,18 +519,15 @@ async fn filters_that_could_not_be_read_are_read_later() {
         again.flush().await;
     }
     again.append("a", &[(1, 2), (5, 1)]).await;
-    let watermark = again.watermark().1;
-    let cut_response::CutResult::Taken(taken) = again.cut("a", watermark).await else { panic!() };
-    assert_eq!(taken.split_ids, Bytes::from_static(&[1; 16]), "trace 5 lies here alone");
+    assert_eq!(again.split_in_head("a").await, [1], "trace 5 lies here alone");
     again.end().await;
 }
 
 #[tokio::test]
 async fn a_small_head_is_flushed_by_itself() {
-    let dir = tempfile::tempdir().unwrap();
     let mut config = IngesterConfig::default();
     config.flush.spans_max = 10;
-    let mut running = start(dir.path(), new_catalog(), config).await;
+    let (_dir, mut running) = start_with(config).await;
     let mut sent = BTreeSet::new();
     for trace in 1..60 {
         running.append("a", &[(trace, 1), (trace, 2)]).await;
@@ -552,10 +541,9 @@ async fn a_small_head_is_flushed_by_itself() {
 
 #[tokio::test]
 async fn acknowledged_spans_are_readable_during_a_bucket_outage() {
-    let dir = tempfile::tempdir().unwrap();
     let mut config = IngesterConfig::default();
     config.flush.spans_max = 2;
-    let mut running = start(dir.path(), new_catalog(), config).await;
+    let (dir, mut running) = start_with(config).await;
     let (bucket, away) = (dir.path().join("bucket"), dir.path().join("away"));
     std::fs::rename(&bucket, &away).unwrap();
     let mut sent = Vec::new();
@@ -592,12 +580,11 @@ async fn requested_flushes_neither_lose_nor_duplicate_spans() {
 
 #[tokio::test]
 async fn a_full_head_asks_the_sender_to_retry() {
-    let dir = tempfile::tempdir().unwrap();
     let mut config = IngesterConfig::default();
     config.flush.bytes_max = clew_runtime::units::ByteSize(1);
     config.head_bytes_max = clew_runtime::units::ByteSize(2);
     // Nothing can be flushed: a file is where the bucket's directory should be.
-    let mut running = start(dir.path(), new_catalog(), config).await;
+    let (dir, mut running) = start_with(config).await;
     std::fs::remove_dir_all(dir.path().join("bucket")).unwrap();
     std::fs::write(dir.path().join("bucket"), "in the way").unwrap();
     let mut refused = None;
