@@ -70,7 +70,7 @@ impl CompactorConfig {
         let CompactorDeps { metastore, pool, bucket, node, topology } = parts;
         let worker = CompactionWorker {
             metastore: CompactionClient::new(metastore, deps.clock.clone()),
-            throttle: CpuThrottle::new(deps.clock.clone(), self.cpu_share),
+            throttle: CpuThrottle::new(&deps, self.cpu_share),
             metrics: CompactorMetrics::new(&deps.metrics),
             shards: ShardClient::new(pool, topology.clone(), deps.clock.clone()),
             config: self,

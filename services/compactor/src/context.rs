@@ -51,13 +51,13 @@ impl MergeContext<'_> {
     pub(crate) async fn read_usage(&self, inputs: &[InputBlock]) -> Result<Rollup, CompactorError> {
         let mut sum = Rollup::default();
         for input in inputs.iter().filter(|input| input.rules >= Some(CountingRules::V2)) {
-            let usage = input.read_usage(self.bucket, &self.deps.tasks, self.throttle).await?;
+            let usage = input.read_usage(self.bucket, self.throttle).await?;
             let add = move || {
                 sum.add_usage(usage);
                 sum.limit_cardinality();
                 sum
             };
-            sum = compute(self, add).await?;
+            sum = self.throttle.compute(add).await?;
         }
         Ok(sum)
     }
@@ -67,14 +67,6 @@ impl MergeContext<'_> {
         input: &InputBlock,
         selection: RollupSelection,
     ) -> Result<Option<(Rollup, RollupOptions)>, CompactorError> {
-        input.read_rollup(self.bucket, &self.deps.tasks, self.throttle, selection).await
+        input.read_rollup(self.bucket, self.throttle, selection).await
     }
-}
-
-/// Runs CPU-bound work off the async threads, within the job's share of the CPU.
-pub(crate) async fn compute<T: Send + 'static>(
-    context: &MergeContext<'_>,
-    work: impl FnOnce() -> T + Send + 'static,
-) -> Result<T, CompactorError> {
-    Ok(context.throttle.paced(context.deps.tasks.compute(work)).await?)
 }

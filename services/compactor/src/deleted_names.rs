@@ -61,17 +61,16 @@ impl CompactionWorker {
                 continue;
             }
             let opened = InputBlock::open(&self.bucket, input.key, entry.clone()).await?;
-            let (tasks, throttle) = (&self.deps.tasks, &self.throttle);
             let rollup = if entry.spans > 0 && !opened.is_sampled() {
-                opened.read_usage(&self.bucket, tasks, throttle).await?
+                opened.read_usage(&self.bucket, &self.throttle).await?
             } else {
-                let stored = opened.read_rollup(&self.bucket, tasks, throttle, ALL_SERIES).await?;
+                let stored = opened.read_rollup(&self.bucket, &self.throttle, ALL_SERIES).await?;
                 stored.map(|(rollup, _)| rollup).unwrap_or_default()
             };
             let replaces_ids = self.config.rollups.replace_ids;
             let search =
                 move || rollup.series().iter().any(|series| names.matches(series, replaces_ids));
-            if throttle.paced(tasks.compute(search)).await? {
+            if self.throttle.compute(search).await? {
                 return Ok(true);
             }
         }

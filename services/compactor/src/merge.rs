@@ -18,7 +18,7 @@ use clew_rollup::Rollup;
 use futures::future::try_join_all;
 
 use crate::CompactorError;
-use crate::context::{MergeContext, compute};
+use crate::context::MergeContext;
 use crate::deleted_names::{deleted_names, erase_absent_keys};
 use crate::deleted_traces::{DeletedTraces, deleted_traces};
 use crate::log_merge::LogMerge;
@@ -161,7 +161,8 @@ impl TenantMerge {
     ) -> Result<Option<OutputBlock>, CompactorError> {
         let mut pages: Vec<(PageRequest, StoredPage)> = Vec::new();
         while let Some(work) = self.work.take() {
-            let (mut work, pause) = compute(context, move || advance(work, pages)).await??;
+            let (mut work, pause) =
+                context.throttle.compute(move || advance(work, pages)).await??;
             match pause {
                 MergeYield::Pages(requests) => {
                     pages = self.read(context.bucket, &requests).await?;
@@ -227,7 +228,7 @@ impl TenantMerge {
             let bytes = (!is_empty).then(|| writer.finish()).transpose()?;
             Ok::<_, BlockError>((bytes, sampling))
         };
-        Ok(compute(context, finish).await??)
+        Ok(context.throttle.compute(finish).await??)
     }
 
     async fn read(

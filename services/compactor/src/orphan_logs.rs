@@ -115,7 +115,7 @@ impl SpanSearch<'_> {
                 }));
                 detached
             };
-            detached = self.compute(list).await?;
+            detached = self.worker.throttle.compute(list).await?;
         }
         Ok(detached)
     }
@@ -172,7 +172,10 @@ impl SpanSearch<'_> {
         };
         let input = InputBlock::open(&self.worker.bucket, object.key, logs).await?;
         let detached = Arc::clone(input.block.split_ids());
-        self.compute(move || ids.iter().copied().filter(|id| detached.contains(id)).collect()).await
+        self.worker
+            .throttle
+            .compute(move || ids.iter().copied().filter(|id| detached.contains(id)).collect())
+            .await
     }
 
     /// Whether all detached records have been through a complete check.
@@ -192,19 +195,21 @@ impl SpanSearch<'_> {
         // A restored catalog may not know the map by which the records were placed.
         let mut homes = BTreeSet::from([self.spec.shard]);
         let (own, mut candidates) = (self.spec.shard, BTreeMap::<ShardId, Vec<TraceId>>::new());
-        self.compute(move || {
-            for id in ids {
-                for shards in rings.iter().map(|ring| ring.candidate_shards(id)) {
-                    homes.insert(shards.home);
-                    for shard in shards.all().iter().chain([&own]) {
-                        candidates.entry(*shard).or_default().push(id);
+        self.worker
+            .throttle
+            .compute(move || {
+                for id in ids {
+                    for shards in rings.iter().map(|ring| ring.candidate_shards(id)) {
+                        homes.insert(shards.home);
+                        for shard in shards.all().iter().chain([&own]) {
+                            candidates.entry(*shard).or_default().push(id);
+                        }
                     }
                 }
-            }
-            candidates.values_mut().for_each(Vec::dedup);
-            (homes, candidates.into_iter().map(|(shard, ids)| (shard, ids.into())).collect())
-        })
-        .await
+                candidates.values_mut().for_each(Vec::dedup);
+                (homes, candidates.into_iter().map(|(shard, ids)| (shard, ids.into())).collect())
+            })
+            .await
     }
 
     /// Those of the traces that the shard may have.
@@ -258,7 +263,7 @@ impl SpanSearch<'_> {
                 }
                 (input, candidates, orphans)
             };
-            let (input, candidates, mut orphans) = self.compute(filter).await?;
+            let (input, candidates, mut orphans) = self.worker.throttle.compute(filter).await?;
             if candidates.is_empty() || entry.spans == 0 {
                 return Ok(orphans);
             }
@@ -277,7 +282,7 @@ impl SpanSearch<'_> {
                 }
                 orphans
             };
-            return self.compute(confirm).await;
+            return self.worker.throttle.compute(confirm).await;
         }
         if entry.splits > 0 {
             for id in self.worker.splits.split_ids(bucket, object.key, entry).await?.iter() {
@@ -285,12 +290,5 @@ impl SpanSearch<'_> {
             }
         }
         Ok(orphans)
-    }
-
-    async fn compute<T: Send + 'static>(
-        &self,
-        work: impl FnOnce() -> T + Send + 'static,
-    ) -> Result<T, CompactorError> {
-        Ok(self.worker.throttle.paced(self.worker.deps.tasks.compute(work)).await?)
     }
 }

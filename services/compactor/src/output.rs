@@ -9,7 +9,7 @@ use clew_block::{pack, pack_last};
 use clew_catalog::{JobSpec, LogPosition, ObjectKey, ObjectMeta, TenantBlock, TenantJobSpec};
 use clew_model::{TenantId, TraceId, UnixNanos};
 
-use crate::context::{MergeContext, compute};
+use crate::context::MergeContext;
 use crate::merge::OutputBlock;
 use crate::{CompactorError, crash_point};
 
@@ -90,7 +90,7 @@ impl<'a> OutputWriter<'a> {
         let PackedObject { blocks, ids, .. } = object;
         let objects = u32::try_from(self.objects.len() + 1).unwrap_or(u32::MAX);
         let packing = move || if is_last { pack_last(blocks, objects) } else { pack(blocks) };
-        let (bytes, entries) = compute(self.context, packing).await??;
+        let (bytes, entries) = self.context.throttle.compute(packing).await??;
         let random = self.context.deps.rng.next_u64();
         let key = ObjectKey::compacted(self.spec.shard, self.spec.job, random);
         let size = bytes.len() as u64;

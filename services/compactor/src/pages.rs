@@ -11,7 +11,6 @@ use clew_catalog::{ObjectKey, ObjectMeta, TenantBlock};
 use clew_model::semconv::CountingRules;
 use clew_model::{TenantId, TimeInterval};
 use clew_rollup::{DIRECTORY_READ_BYTES, Rollup, RollupDirectory, RollupOptions, RollupSelection};
-use clew_runtime::TaskSpawner;
 use futures::future::try_join_all;
 
 use crate::CompactorError;
@@ -53,7 +52,7 @@ impl InputBlock {
             match Block::open(&tail) {
                 Ok(block) => {
                     let checked = block_identity(object, &entry).check(block.footer());
-                    checked.map_err(|error| damaged(object, &error.to_string()))?;
+                    checked.map_err(|error| damaged(object, error))?;
                     let ahead = VecDeque::new();
                     return Ok(InputBlock { object, entry, block, rules: None, ahead });
                 }
@@ -62,7 +61,7 @@ impl InputBlock {
                 {
                     tail_length = needed;
                 }
-                Err(error) => return Err(damaged(object, &error.to_string())),
+                Err(error) => return Err(damaged(object, error)),
             }
         }
     }
@@ -74,9 +73,9 @@ impl InputBlock {
 
     pub(crate) async fn trace_table(&self, bucket: &Bucket) -> Result<TraceTable, CompactorError> {
         let range = self.block.footer().section_range(SectionKind::Traces);
-        let range = range.map_err(|error| damaged(self.object, &error.to_string()))?;
+        let range = range.map_err(|error| damaged(self.object, error))?;
         let table = self.block.trace_table(&self.section(bucket, range).await?);
-        table.map_err(|error| damaged(self.object, &error.to_string()))
+        table.map_err(|error| damaged(self.object, error))
     }
 
     async fn section(&self, bucket: &Bucket, range: Range<u64>) -> Result<Bytes, CompactorError> {
@@ -141,28 +140,26 @@ impl InputBlock {
     pub(crate) async fn read_rollup(
         &self,
         bucket: &Bucket,
-        tasks: &TaskSpawner,
         throttle: &CpuThrottle,
         selection: RollupSelection,
     ) -> Result<Option<(Rollup, RollupOptions)>, CompactorError> {
         let Some(range) = self.block.rollup_range() else { return Ok(None) };
         let (block, section) = (self.block.clone(), self.section(bucket, range).await?);
         let decode = move || block.read_rollup(&section, &selection);
-        let decoded = throttle.paced(async { tasks.compute(decode).await }).await?;
-        decoded.map(Some).map_err(|error| damaged(self.object, &error.to_string()))
+        let decoded = throttle.compute(decode).await?;
+        decoded.map(Some).map_err(|error| damaged(self.object, error))
     }
 
     /// The usage in the block's rollup. If that is damaged, there is none, so that a merge can repair it.
     pub(crate) async fn read_usage(
         &self,
         bucket: &Bucket,
-        tasks: &TaskSpawner,
         throttle: &CpuThrottle,
     ) -> Result<Rollup, CompactorError> {
         let Some(range) = self.block.rollup_range() else { return Ok(Rollup::default()) };
         let (block, section) = (self.block.clone(), self.section(bucket, range).await?);
         let decode = move || block.read_rollup(&section, &RollupSelection::STORED.only_usage());
-        let decoded = throttle.paced(async { tasks.compute(decode).await }).await?;
+        let decoded = throttle.compute(decode).await?;
         Ok(decoded.map(|(usage, _)| usage).unwrap_or_default())
     }
 
@@ -170,7 +167,7 @@ impl InputBlock {
     pub(crate) async fn removed(&self, bucket: &Bucket) -> Result<RemovedTraces, CompactorError> {
         let Some(range) = self.block.removed_range() else { return Ok(RemovedTraces::default()) };
         let removed = self.block.read_removed_traces(&self.section(bucket, range).await?);
-        removed.map_err(|error| damaged(self.object, &error.to_string()))
+        removed.map_err(|error| damaged(self.object, error))
     }
 
     /// The bytes of a page. Pages must be requested in ascending order.
@@ -229,15 +226,13 @@ pub fn block_identity(object: ObjectKey, entry: &TenantBlock) -> BlockIdentity<'
 /// Blames the input for a missing or short object, and the bucket for any other error.
 pub(crate) fn input_error(object: ObjectKey, error: BucketError) -> CompactorError {
     match error {
-        BucketError::NotFound { .. } | BucketError::TooShort { .. } => {
-            damaged(object, &error.to_string())
-        }
+        BucketError::NotFound { .. } | BucketError::TooShort { .. } => damaged(object, error),
         error => CompactorError::Bucket(error),
     }
 }
 
-pub(crate) fn damaged(object: ObjectKey, reason: &str) -> CompactorError {
-    CompactorError::Input { object, reason: reason.to_owned() }
+pub(crate) fn damaged(object: ObjectKey, reason: impl ToString) -> CompactorError {
+    CompactorError::Input { object, reason: reason.to_string() }
 }
 
 pub(crate) fn corrupt_input_at(
@@ -246,7 +241,7 @@ pub(crate) fn corrupt_input_at(
     error: BlockError,
 ) -> CompactorError {
     match objects.get(input) {
-        Some(object) => damaged(*object, &error.to_string()),
+        Some(object) => damaged(*object, error),
         None => error.into(),
     }
 }

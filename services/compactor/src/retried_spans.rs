@@ -14,7 +14,7 @@ use clew_ring::ShardId;
 use clew_rollup::{Rollup, RollupBuilder, RollupOptions};
 
 use crate::CompactorError;
-use crate::context::{MergeContext, compute};
+use crate::context::MergeContext;
 use crate::pages::InputBlock;
 use crate::rollup_accumulator::RollupAccumulator;
 use crate::rollups::HOURLY;
@@ -86,7 +86,7 @@ pub(crate) async fn count_retries_once(
         }
         let options = Vec::from_iter(expired.iter().map(|block| block.options.clone()));
         let correct = move || recount(&mut sum, traces.into_values(), &options).map(|()| sum);
-        sum = compute(context, correct).await??;
+        sum = context.throttle.compute(correct).await??;
     }
     Ok(sum)
 }
@@ -99,14 +99,16 @@ async fn find_homes(
     ids: BTreeSet<TraceId>,
 ) -> Result<BTreeSet<ShardId>, CompactorError> {
     let rings = context.rings.for_tenant(&topology.generations, tenant);
-    compute(context, move || {
-        let mut homes = BTreeSet::new();
-        for id in ids {
-            homes.extend(rings.iter().map(|ring| ring.candidate_shards(id).home));
-        }
-        homes
-    })
-    .await
+    context
+        .throttle
+        .compute(move || {
+            let mut homes = BTreeSet::new();
+            for id in ids {
+                homes.extend(rings.iter().map(|ring| ring.candidate_shards(id).home));
+            }
+            homes
+        })
+        .await
 }
 
 fn may_hold(input: &InputBlock, id: &TraceId) -> bool {

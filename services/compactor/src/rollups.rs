@@ -8,7 +8,7 @@ use clew_model::{TimeInterval, Trace};
 use clew_rollup::{RollupSelection, SeriesFamily};
 
 use crate::CompactorError;
-use crate::context::{MergeContext, compute};
+use crate::context::MergeContext;
 use crate::deleted_names::deleted_names;
 use crate::merge::OutputBlock;
 use crate::output::OutputWriter;
@@ -50,7 +50,7 @@ pub(crate) async fn keep_rollups(
                     sum.add_rollup(rollup);
                     sum
                 };
-                compute(context, add).await?
+                context.throttle.compute(add).await?
             }
             None => add_spans(context, sum, &mut input).await?,
         };
@@ -73,7 +73,7 @@ pub(crate) async fn keep_rollups(
         (rollup.count(SeriesFamily::Operations) > 0)
             .then(|| write_rollup(&rollup, options, (start, end), meta))
     };
-    match compute(context, write).await?.transpose()? {
+    match context.throttle.compute(write).await?.transpose()? {
         Some(bytes) => output.put(tenant_spec, OutputBlock { bytes, ids: None }).await,
         None => Ok(()),
     }
@@ -106,8 +106,8 @@ async fn add_spans(
             }
             Ok::<_, BlockError>((sum, unfinished))
         };
-        let counted = compute(context, count).await?;
-        (sum, unfinished) = counted.map_err(|error| damaged(input.object, &error.to_string()))?;
+        let counted = context.throttle.compute(count).await?;
+        (sum, unfinished) = counted.map_err(|error| damaged(input.object, error))?;
     }
     Ok(sum)
 }

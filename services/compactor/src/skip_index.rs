@@ -159,7 +159,7 @@ impl SkipIndexer {
         catalog: MetastoreClient,
         bucket: Bucket,
     ) -> SkipIndexer {
-        let throttle = CpuThrottle::new(deps.clock.clone(), config.cpu_share);
+        let throttle = CpuThrottle::new(deps, config.cpu_share);
         let store = IndexStore::new(bucket, deps.clone(), throttle);
         let (shards, erasures) = (BTreeMap::new(), PendingErasures::default());
         SkipIndexer { catalog, store, config: config.clone(), shards, erasures }

@@ -18,7 +18,7 @@ use clew_ring::{ShardId, TenantRing};
 
 use crate::CompactorError;
 use crate::compactor::CompactionWorker;
-use crate::context::{MergeContext, compute};
+use crate::context::MergeContext;
 use crate::pages::InputBlock;
 
 impl CompactionWorker {
@@ -65,7 +65,7 @@ impl SplitTraceDetector {
             ids.retain(|id| !filters.iter().any(|filter| filter.contains(id)));
             (marks.probes(&ids), ids)
         };
-        let (probes, mut complete) = compute(context, plan).await?;
+        let (probes, mut complete) = context.throttle.compute(plan).await?;
         inject_bug!("bug::merge_without_probe", let probes = Vec::new());
         let generation = newest.map.generation();
         for (_, id) in context.shards.probe(probes, generation, ProbeDepth::Bucket).await {

@@ -3,7 +3,7 @@
 //!
 //! - [`DistributorConfig::build`] makes a [`Distributor`]; its router serves OTLP, its
 //!   [`DistributorHandle`] takes spans from inside the process.
-//! - [`WriteRouter`] tells where shards are; [`StaticRouter`] is the one of a single process.
+//! - [`WriteRouter`] tells where shards are.
 //!
 //! Rules:
 //! - A success means that every span except those in `partial_success` is durable in its shard. An
@@ -58,4 +58,4 @@ pub use config::{DistributorBuildError, DistributorConfig, LogsConfig, Redaction
 pub use distributor::{Distributor, DistributorDeps, DistributorHandle};
 pub use push::PushOutcome;
 pub use rate::TenantRates;
-pub use router::{LeaderNode, StaticRouter, WriteRouter};
+pub use router::{LeaderNode, WriteRouter};

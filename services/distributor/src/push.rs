@@ -301,9 +301,7 @@ impl IngestContext {
         let newest = map
             .newest()
             .ok_or_else(|| self.unavailable("no_shard_map", "the cluster has no shards yet"))?;
-        let shards = self.router.tenant_shards(&tenant).unwrap_or(0);
-        let shards = usize::try_from(shards).unwrap_or(usize::MAX);
-        let candidates = self.rings.tenant(newest, &tenant, shards);
+        let candidates = self.rings.tenant(newest, &tenant);
         let spans = std::mem::take(&mut scan.spans);
         permit.grow(size_of_val(spans.as_slice()) + sizes.memory_bytes())?;
         let parts = self.partition_by_shard(&scan, &spans, &candidates, &BTreeSet::new());

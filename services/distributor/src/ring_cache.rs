@@ -19,8 +19,7 @@ pub(crate) struct RingCache {
 struct CurrentRing {
     generation: u64,
     ring: Ring,
-    /// By tenant and number of shards.
-    tenants: HashMap<(TenantId, usize), Arc<TenantShardLookup>>,
+    tenants: HashMap<TenantId, Arc<TenantShardLookup>>,
 }
 
 /// Maps the traces of one tenant to shards, in one generation.
@@ -46,19 +45,14 @@ impl RingCache {
         self.current.lock().as_ref().is_some_and(|current| current.generation == generation)
     }
 
-    /// The ring of a tenant that uses `shard_count` shards, 0 for all.
-    pub(crate) fn tenant(
-        &self,
-        map: &MapGeneration,
-        tenant: &TenantId,
-        shard_count: usize,
-    ) -> Arc<TenantShardLookup> {
+    /// The ring of a tenant, over all shards.
+    pub(crate) fn tenant(&self, map: &MapGeneration, tenant: &TenantId) -> Arc<TenantShardLookup> {
         let generation = map.generation();
         let mut current = self.current.lock();
         // A request may still have the map from before a change. It bypasses the cache, so that it
         // does not evict the newer ring.
         if current.as_ref().is_some_and(|current| current.generation > generation) {
-            let ring = Ring::new(Arc::new(map.clone())).tenant(tenant, shard_count);
+            let ring = Ring::new(Arc::new(map.clone())).tenant(tenant, 0);
             return Arc::new(TenantShardLookup { generation, ring });
         }
         let current = match current.as_mut() {
@@ -69,16 +63,15 @@ impl RingCache {
                 tenants: HashMap::new(),
             }),
         };
-        let key = (tenant.clone(), shard_count);
-        if let Some(known) = current.tenants.get(&key) {
+        if let Some(known) = current.tenants.get(tenant) {
             return known.clone();
         }
         if current.tenants.len() >= TENANTS_MAX {
             current.tenants.clear();
         }
-        let ring = current.ring.tenant(tenant, shard_count);
+        let ring = current.ring.tenant(tenant, 0);
         let candidates = Arc::new(TenantShardLookup { generation, ring });
-        current.tenants.insert(key, candidates.clone());
+        current.tenants.insert(tenant.clone(), candidates.clone());
         candidates
     }
 }
@@ -93,11 +86,11 @@ mod tests {
         let tenant = TenantId::single();
         let generation = |n| MapGeneration::uniform(n, 4).unwrap();
         assert!(!rings.is_ready(1));
-        assert_eq!(rings.tenant(&generation(1), &tenant, 0).generation(), 1);
-        let newer = rings.tenant(&generation(2), &tenant, 0);
-        assert_eq!(rings.tenant(&generation(1), &tenant, 0).generation(), 1);
+        assert_eq!(rings.tenant(&generation(1), &tenant).generation(), 1);
+        let newer = rings.tenant(&generation(2), &tenant);
+        assert_eq!(rings.tenant(&generation(1), &tenant).generation(), 1);
         assert!(rings.is_ready(2) && !rings.is_ready(1));
-        assert!(Arc::ptr_eq(&newer, &rings.tenant(&generation(2), &tenant, 0)));
+        assert!(Arc::ptr_eq(&newer, &rings.tenant(&generation(2), &tenant)));
     }
 
     #[test]
@@ -105,7 +98,7 @@ mod tests {
         let rings = RingCache::default();
         let map = MapGeneration::uniform(1, 1).unwrap();
         for n in 0..TENANTS_MAX + 10 {
-            rings.tenant(&map, &TenantId::parse(&format!("t{n}")).unwrap(), 0);
+            rings.tenant(&map, &TenantId::parse(&format!("t{n}")).unwrap());
         }
         assert_eq!(rings.current.lock().as_ref().unwrap().tenants.len(), 10);
     }

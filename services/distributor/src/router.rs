@@ -1,6 +1,5 @@
 //! Where batches go: the shard map and the shards' leaders, seen by the distributor.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use clew_model::TenantId;
@@ -25,12 +24,6 @@ pub trait WriteRouter: Send + Sync + 'static {
     /// The leader of `shard`, or `None` while it has none.
     fn leader(&self, shard: ShardId) -> Option<LeaderNode>;
 
-    /// How many shards `tenant` uses; `None` for all. Readers must go by the same number.
-    fn tenant_shards(&self, tenant: &TenantId) -> Option<u32> {
-        let _ = tenant;
-        None
-    }
-
     /// The tenant's overrides of the rate limits.
     fn rates(&self, tenant: &TenantId) -> TenantRates {
         let _ = tenant;
@@ -51,40 +44,5 @@ pub trait WriteRouter: Send + Sync + 'static {
     /// Whether the cluster was created by a release that refused logs.
     fn predates_logs(&self) -> bool {
         false
-    }
-}
-
-/// A map and leaders that do not change: one process that leads every shard itself.
-#[derive(Debug, Clone)]
-pub struct StaticRouter {
-    map: Arc<ShardMap>,
-    leaders: BTreeMap<ShardId, LeaderNode>,
-}
-
-impl StaticRouter {
-    /// The given leaders; other shards have none.
-    pub fn new(map: ShardMap, leaders: BTreeMap<ShardId, LeaderNode>) -> StaticRouter {
-        StaticRouter { map: Arc::new(map), leaders }
-    }
-
-    /// One leader for every shard of the map.
-    pub fn single(map: ShardMap, leader: &Channel) -> StaticRouter {
-        let leaders = map
-            .generations()
-            .iter()
-            .flat_map(|generation| generation.shards())
-            .map(|shard| (shard.shard, LeaderNode { node: 0, channel: leader.clone() }))
-            .collect();
-        StaticRouter::new(map, leaders)
-    }
-}
-
-impl WriteRouter for StaticRouter {
-    fn map(&self) -> Arc<ShardMap> {
-        self.map.clone()
-    }
-
-    fn leader(&self, shard: ShardId) -> Option<LeaderNode> {
-        self.leaders.get(&shard).cloned()
     }
 }

@@ -16,7 +16,6 @@ use super::split_traces::{SplitTraceCounts, count_split_traces};
 use super::tenant_job::TenantJob;
 use super::traces::{RootNames, TraceRecord, TraceStatus};
 use crate::CompactorError;
-use crate::context::compute;
 
 /// About how many spans are in memory for rules that need them.
 const BATCH_SPANS: u64 = 100_000;
@@ -66,7 +65,7 @@ pub(super) async fn decide(
         let (rules, floor) = (job.rules.clone(), sampling_floor(job));
         let spans = allot_spans(job, &neighbours.usage);
         let select = move || (select_traces(&traces, &verdicts, &rules, floor, spans), traces);
-        let (decisions, traces) = compute(job.context, select).await?;
+        let (decisions, traces) = job.context.throttle.compute(select).await?;
         let counts = Box::pin(count_split_traces(job, neighbours, &traces, &decisions)).await?;
         Ok((decisions, counts))
     };
@@ -112,7 +111,7 @@ async fn find_rules(
             (traces, verdicts)
         }
     };
-    let (mut traces, mut verdicts) = compute(job.context, by_records).await?;
+    let (mut traces, mut verdicts) = job.context.throttle.compute(by_records).await?;
     let log_blocks = open_log_blocks(job, &neighbours.blocks, &traces).await?;
     let has_floor = sampling_floor(job).traces_per_class > 0;
     let needs_spans = |at: &usize| match verdicts[*at] {
@@ -150,7 +149,7 @@ async fn find_rules(
             }
             (traces, verdicts)
         };
-        (traces, verdicts) = compute(job.context, by_spans).await?;
+        (traces, verdicts) = job.context.throttle.compute(by_spans).await?;
     }
     Ok((traces, verdicts))
 }

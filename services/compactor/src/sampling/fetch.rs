@@ -6,7 +6,7 @@ use clew_block::BlockError;
 use clew_model::{Trace, TraceId};
 
 use crate::CompactorError;
-use crate::context::{MergeContext, compute};
+use crate::context::MergeContext;
 use crate::pages::{InputBlock, damaged, input_error};
 
 /// Pages that are read with one call.
@@ -59,8 +59,8 @@ pub(crate) async fn fetch_fragments(
             }
             Ok::<_, BlockError>(parts)
         };
-        let decoded = compute(context, decode).await?;
-        parts.extend(decoded.map_err(|error| damaged(input.object, &error.to_string()))?);
+        let decoded = context.throttle.compute(decode).await?;
+        parts.extend(decoded.map_err(|error| damaged(input.object, error))?);
     }
     Ok(parts)
 }

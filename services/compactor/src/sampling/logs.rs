@@ -8,7 +8,6 @@ use super::fetch::fetch_fragments;
 use super::tenant_job::TenantJob;
 use super::traces::TraceRecord;
 use crate::CompactorError;
-use crate::context::compute;
 use crate::pages::InputBlock;
 
 /// The log blocks next to the spans of the traces, and those of the shard with detached records of
@@ -56,5 +55,5 @@ pub(super) async fn fetch_logs(
     let merge = move || {
         fragments.into_iter().filter_map(|(id, all)| Some((id, Trace::merge(all)?))).collect()
     };
-    compute(job.context, merge).await
+    job.context.throttle.compute(merge).await
 }

@@ -19,7 +19,6 @@ use super::tenant_job::TenantJob;
 use super::traces::{RootNames, TraceRecord, TraceStatus, find_mut};
 use crate::CompactorError;
 use crate::config::nanos;
-use crate::context::compute;
 use crate::pages::InputBlock;
 
 /// Blocks that are opened at the same time.
@@ -161,7 +160,7 @@ impl NeighbourSearch<'_> {
         let probe = move || -> Vec<TraceId> {
             wanted.iter().filter(|id| entry.may_hold(id) && filter.contains(id)).copied().collect()
         };
-        let hits = compute(context, probe).await?;
+        let hits = context.throttle.compute(probe).await?;
         if hits.len() <= FALSE_HITS_MAX && fetch_fragments(context, input, &hits).await?.is_empty()
         {
             return Ok(Vec::new());
@@ -172,7 +171,7 @@ impl NeighbourSearch<'_> {
             let entries = hits.iter().filter_map(|id| table.get(table.find(id)?));
             entries.map(|trace| TraceRecord::new(trace, &mut names)).collect()
         };
-        let mut parts = compute(context, read).await?;
+        let mut parts = context.throttle.compute(read).await?;
         inject_bug!("bug::parts_within_horizon", {
             parts.retain(|part| {
                 let mut own = traces.iter().filter(|trace| trace.id == part.id);
@@ -221,7 +220,7 @@ impl NeighbourSearch<'_> {
         let probe = move || {
             (Vec::from_iter(wanted.iter().filter(|id| removed.contains(id)).copied()), removed)
         };
-        let (ids, removed) = compute(self.job.context, probe).await?;
+        let (ids, removed) = self.job.context.throttle.compute(probe).await?;
         if !ids.is_empty() {
             found.counted_ahead.merge_counted_spans(&removed);
         }

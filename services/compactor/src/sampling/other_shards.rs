@@ -12,7 +12,6 @@ use clew_ring::{ShardId, TenantRing};
 
 use super::tenant_job::TenantJob;
 use crate::CompactorError;
-use crate::context::compute;
 
 /// How long after its successor was created a generation of the shard map may still show in
 /// flushes, in addition to a time window.
@@ -52,7 +51,7 @@ impl HomeShards {
             }
             homes
         };
-        compute(job.context, find).await
+        job.context.throttle.compute(find).await
     }
 }
 

@@ -21,7 +21,7 @@ use clew_model::{TimeInterval, Trace, TraceId};
 use clew_rollup::{FamilySet, Rollup, RollupBuilder, RollupOptions, RollupSelection, SeriesFamily};
 
 use super::split_traces::SplitTraceCounts;
-use crate::context::{MergeContext, compute};
+use crate::context::MergeContext;
 use crate::pages::InputBlock;
 use crate::rollup_accumulator::{BUILDER_CELLS_MAX, RollupAccumulator};
 use crate::{CompactorConfig, CompactorError};
@@ -95,7 +95,7 @@ impl SampledRollups {
                 inherited.limit_cardinality();
                 inherited
             };
-            inherited = compute(context, add).await?;
+            inherited = context.throttle.compute(add).await?;
             inherited_inputs.push(Some(InheritedInput {
                 is_reusable: is_reusable(&options),
                 subtrahend: RollupBuilder::new(RollupSelection::STORED).with_options(options),

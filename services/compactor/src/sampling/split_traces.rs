@@ -19,7 +19,6 @@ use super::neighbours::NeighbourFindings;
 use super::tenant_job::TenantJob;
 use super::traces::{TraceRecord, TraceStatus};
 use crate::CompactorError;
-use crate::context::compute;
 use crate::pages::InputBlock;
 use crate::rollup_accumulator::RollupAccumulator;
 
@@ -94,10 +93,10 @@ pub(super) async fn count_split_traces(
             fragments.extend(others.into_iter().map(|fragment| (fragment, true)));
         }
         let batch = FragmentBatch { fragments, logs: fetch_logs(job, &log_blocks, &ids).await? };
-        counter = compute(context, move || counter.add(batch).map(|()| counter)).await??;
+        counter = context.throttle.compute(move || counter.add(batch).map(|()| counter)).await??;
     }
     let finish = move || SplitTraceCounts { rollup: counter.sum.take(), ..counter.counts };
-    compute(context, finish).await
+    context.throttle.compute(finish).await
 }
 
 impl SplitTraceCounter {

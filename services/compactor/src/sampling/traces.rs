@@ -11,7 +11,7 @@ use clew_model::{TimeInterval, Trace, TraceId};
 use clew_sampling::{TopSpan, TraceClass, WholeTraceFacts};
 
 use crate::CompactorError;
-use crate::context::{MergeContext, compute};
+use crate::context::MergeContext;
 use crate::deleted_traces::deleted_traces;
 use crate::pages::InputBlock;
 
@@ -172,7 +172,7 @@ pub(super) async fn read_traces(
             traces.extend(entries.map(|entry| TraceRecord::new(entry, &mut names)));
             traces
         };
-        traces = compute(context, read).await?;
+        traces = context.throttle.compute(read).await?;
     }
     let join = move || {
         traces.sort_unstable_by_key(|trace| trace.id);
@@ -186,5 +186,5 @@ pub(super) async fn read_traces(
         traces.shrink_to_fit();
         traces
     };
-    compute(context, join).await
+    context.throttle.compute(join).await
 }

@@ -70,7 +70,7 @@ impl IndexStore {
                 summaries.into_iter().for_each(|summary| tags.append(summary, |_| true));
                 tags
             };
-            new.tags = self.compute(add).await?;
+            new.tags = self.throttle.compute(add).await?;
         }
         Ok(new)
     }
@@ -100,7 +100,8 @@ impl IndexStore {
         digest: u64,
     ) -> Result<BlockValues, CompactorError> {
         let (block, count) = (input.block.clone(), input.block.pages().entries().len());
-        let mut collector = self.compute(move || BlockValueCollector::new(block, layout)).await?;
+        let mut collector =
+            self.throttle.compute(move || BlockValueCollector::new(block, layout)).await?;
         for first in (0..count).step_by(PAGES_AT_ONCE) {
             let mut pages = Vec::new();
             for number in first..count.min(first + PAGES_AT_ONCE) {
@@ -112,9 +113,9 @@ impl IndexStore {
                     .try_for_each(|(at, page)| collector.add_page(at, &page.packed, &page.columns));
                 added.map(|()| collector)
             };
-            let added = self.compute(add).await?;
-            collector = added.map_err(|error| damaged(input.object, &error.to_string()))?;
+            let added = self.throttle.compute(add).await?;
+            collector = added.map_err(|error| damaged(input.object, error))?;
         }
-        self.compute(move || collector.finish(digest)).await
+        self.throttle.compute(move || collector.finish(digest)).await
     }
 }

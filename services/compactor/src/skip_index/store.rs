@@ -19,7 +19,7 @@ use crate::throttle::CpuThrottle;
 pub(super) struct IndexStore {
     pub(super) bucket: Bucket,
     pub(super) deps: Deps,
-    throttle: CpuThrottle,
+    pub(super) throttle: CpuThrottle,
     trace_changes: IntCounterVec,
     value_changes: IntCounterVec,
 }
@@ -95,7 +95,7 @@ impl IndexStore {
             let pages = numbers.zip(stored);
             pages.map(|(page, bytes)| SkipIndexPage::parse(layout, page, &bytes)).collect()
         };
-        self.unless_damaged(index.key, self.compute(parse).await?).await
+        self.unless_damaged(index.key, self.throttle.compute(parse).await?).await
     }
 
     /// As [`IndexStore::read_pages`].
@@ -109,8 +109,11 @@ impl IndexStore {
             Err(BucketError::NotFound { .. }) => return Ok(None),
             stored => stored?,
         };
-        self.unless_damaged(index.key, self.compute(move || TagSummary::parse(&stored)).await?)
-            .await
+        self.unless_damaged(
+            index.key,
+            self.throttle.compute(move || TagSummary::parse(&stored)).await?,
+        )
+        .await
     }
 
     pub(super) async fn unless_damaged<T>(
@@ -142,12 +145,5 @@ impl IndexStore {
             SkipIndexKind::Values => &self.value_changes,
         };
         changes.with_label_values(&[event]).inc();
-    }
-
-    pub(super) async fn compute<T: Send + 'static>(
-        &self,
-        work: impl FnOnce() -> T + Send + 'static,
-    ) -> Result<T, CompactorError> {
-        Ok(self.throttle.paced(self.deps.tasks.compute(work)).await?)
     }
 }

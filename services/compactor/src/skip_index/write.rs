@@ -64,7 +64,7 @@ impl IndexStore {
             parts: layout.parts(),
         };
         let covered = new.hashes;
-        let writer = self.compute(move || SkipIndexWriter::new(layout, covered)).await??;
+        let writer = self.throttle.compute(move || SkipIndexWriter::new(layout, covered)).await??;
         // If an input is gone, the next round deletes what was written.
         if self.write_pages(key, writer, &indexes).await?.is_none()
             || kind == SkipIndexKind::Values
@@ -99,7 +99,8 @@ impl IndexStore {
                 writer = filled;
             }
             let body;
-            (body, writer) = self.compute(move || (writer.write_pages(end), writer)).await?;
+            (body, writer) =
+                self.throttle.compute(move || (writer.write_pages(end), writer)).await?;
             if let Some(body) = body? {
                 self.bucket.put_new(&key.object(SkipIndexPart::Pages(part)), body.into()).await?;
             }
@@ -121,7 +122,8 @@ impl IndexStore {
             let Some(pages) = self.read_pages(index, *next..end).await? else { return Ok(None) };
             let add =
                 move || pages.iter().try_for_each(|page| writer.add_page(page)).map(|()| writer);
-            let Some(filled) = self.unless_damaged(index.key, self.compute(add).await?).await?
+            let Some(filled) =
+                self.unless_damaged(index.key, self.throttle.compute(add).await?).await?
             else {
                 return Ok(None);
             };
@@ -145,13 +147,13 @@ impl IndexStore {
                 sum.append(tags, |digest| own.contains(&digest));
                 sum
             };
-            sum = self.compute(add).await?;
+            sum = self.throttle.compute(add).await?;
         }
         let encode = move || {
             sum.append(of_blocks, |_| true);
             sum.encode()
         };
-        let body = self.compute(encode).await??;
+        let body = self.throttle.compute(encode).await??;
         self.bucket.put_new(&key.object(SkipIndexPart::Tags), body.into()).await?;
         Ok(Some(()))
     }
