@@ -89,14 +89,8 @@ impl<'a> OutputWriter<'a> {
     async fn store(&mut self, object: PackedObject, is_last: bool) -> Result<(), CompactorError> {
         let PackedObject { blocks, ids, .. } = object;
         let objects = u32::try_from(self.objects.len() + 1).unwrap_or(u32::MAX);
-        let packed = async {
-            let packing = move || match is_last {
-                true => pack_last(blocks, objects),
-                false => pack(blocks),
-            };
-            self.context.deps.tasks.compute(packing).await
-        };
-        let (bytes, entries) = self.context.throttle.paced(packed).await??;
+        let packing = move || if is_last { pack_last(blocks, objects) } else { pack(blocks) };
+        let (bytes, entries) = self.context.throttle.compute(packing).await??;
         let random = self.context.deps.rng.next_u64();
         let key = ObjectKey::compacted(self.spec.shard, self.spec.job, random);
         let size = bytes.len() as u64;

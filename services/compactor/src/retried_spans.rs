@@ -14,7 +14,7 @@ use clew_ring::ShardId;
 use clew_rollup::{Rollup, RollupBuilder, RollupOptions};
 
 use crate::CompactorError;
-use crate::context::{MergeContext, compute};
+use crate::context::MergeContext;
 use crate::pages::InputBlock;
 use crate::rollup_accumulator::RollupAccumulator;
 use crate::rollups::HOURLY;
@@ -74,13 +74,8 @@ pub(crate) async fn count_retries_once(
         let mut traces: BTreeMap<TraceId, TraceFragments> = BTreeMap::new();
         for (at, block) in expired.iter().enumerate() {
             for fragment in fetch_fragments(context, &block.input, ids).await? {
-                traces
-                    .entry(fragment.id)
-                    .or_default()
-                    .expired
-                    .entry(at)
-                    .or_default()
-                    .push(fragment);
+                let trace = traces.entry(fragment.id).or_default();
+                trace.expired.entry(at).or_default().push(fragment);
             }
         }
         let found = Vec::from_iter(traces.keys().copied());
@@ -91,7 +86,7 @@ pub(crate) async fn count_retries_once(
         }
         let options = Vec::from_iter(expired.iter().map(|block| block.options.clone()));
         let correct = move || recount(&mut sum, traces.into_values(), &options).map(|()| sum);
-        sum = compute(context, correct).await??;
+        sum = context.throttle.compute(correct).await??;
     }
     Ok(sum)
 }
@@ -103,18 +98,17 @@ async fn find_homes(
     tenant: &TenantId,
     ids: BTreeSet<TraceId>,
 ) -> Result<BTreeSet<ShardId>, CompactorError> {
-    let mut rings = Vec::new();
-    for generation in &topology.generations {
-        rings.push(context.rings.for_generation(&generation.map).tenant(tenant, 0));
-    }
-    compute(context, move || {
-        let mut homes = BTreeSet::new();
-        for id in ids {
-            homes.extend(rings.iter().map(|ring| ring.candidate_shards(id).home));
-        }
-        homes
-    })
-    .await
+    let rings = context.rings.for_tenant(&topology.generations, tenant);
+    context
+        .throttle
+        .compute(move || {
+            let mut homes = BTreeSet::new();
+            for id in ids {
+                homes.extend(rings.iter().map(|ring| ring.candidate_shards(id).home));
+            }
+            homes
+        })
+        .await
 }
 
 fn may_hold(input: &InputBlock, id: &TraceId) -> bool {

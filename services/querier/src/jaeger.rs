@@ -16,13 +16,12 @@ use std::sync::Arc;
 use axum::Router;
 use axum::extract::{Request, State};
 use axum::middleware::from_fn_with_state;
-use axum::response::{IntoResponse, Response};
+use axum::response::Response;
 use axum::routing::{get, post};
 use clew_coordinator::PartialResult;
 use clew_jaeger::NO_SERVICE_NAME;
 use clew_model::TraceId;
 use http::{HeaderMap, HeaderValue, StatusCode, Uri, header};
-use serde_json::Value;
 
 use self::monitor::MonitorMetric;
 use self::params::JaegerParams;
@@ -32,6 +31,7 @@ use crate::http::admission::try_run_limited;
 use crate::http::body::receive_body;
 use crate::http::error::ApiError;
 use crate::http::partial::{PartialMark, TRACE_TOO_LARGE};
+use crate::http::query::QueryOutcome;
 use crate::state::QuerierState;
 use crate::trace_reader::{FetchedTrace, TraceReader};
 
@@ -153,7 +153,7 @@ async fn execute(
     endpoint: JaegerEndpoint,
     path: &str,
     parameters: &JaegerParams,
-) -> Result<PartialResult<Response>, ApiError> {
+) -> QueryOutcome<Response> {
     match endpoint {
         JaegerEndpoint::Services => v1::services(reader, parameters).await,
         JaegerEndpoint::OperationNames => {
@@ -178,11 +178,8 @@ async fn execute(
 }
 
 /// Looks up a trace. It only counts as not found if everything could be read.
-async fn find_trace(
-    reader: &TraceReader<'_>,
-    id: TraceId,
-) -> Result<PartialResult<FetchedTrace>, ApiError> {
-    let PartialResult { mut value, missing } = reader.fetch_traces(&[id], None).await?;
+async fn find_trace(reader: &TraceReader<'_>, id: TraceId) -> QueryOutcome<FetchedTrace> {
+    let PartialResult { mut value, missing } = reader.fetch_traces(&[id]).await?;
     let is_too_large = missing.reasons().any(|reason| reason == TRACE_TOO_LARGE);
     match (value.pop(), missing.causes()) {
         (Some(value), _) => Ok(PartialResult { value, missing }),
@@ -210,12 +207,9 @@ fn unknown_path() -> ApiError {
 
 /// An error in the format of the API that `path` belongs to.
 fn error_response(path: &str, error: ApiError) -> Response {
-    let body: Value = match path.starts_with("/api/v3/") {
+    let body = match path.starts_with("/api/v3/") {
         true => v3::error_body(&error),
         false => v1::error_body(&error),
     };
-    let mut response = ApiError { message: body.to_string(), ..error }.into_response();
-    let content_type = HeaderValue::from_static("application/json");
-    response.headers_mut().insert(header::CONTENT_TYPE, content_type);
-    response
+    error.into_json_response(&body)
 }

@@ -3,16 +3,14 @@
 mod dependencies;
 mod search;
 
-use std::io::Write as _;
 use std::sync::Arc;
 
 use axum::Router;
 use axum::extract::{Path, State};
 use axum::response::Response;
 use axum::routing::{MethodRouter, get};
-use clew_coordinator::request::{TagNamesQuery, TagScope};
+use clew_coordinator::request::TagNamesQuery;
 use clew_coordinator::{MissingSources, PartialResult};
-use clew_engine::traces_bytes;
 use clew_model::TraceId;
 use clew_traceql::{AttributeScope, FieldExpr, FieldRef};
 use clew_zipkin::{keys, write_trace_json};
@@ -69,7 +67,7 @@ pub(crate) fn router(api: &Arc<QuerierState>) -> Router {
 fn handle(route: ZipkinRoute, label: &'static str) -> MethodRouter<Arc<QuerierState>> {
     get(move |State(api): State<Arc<QuerierState>>, headers: HeaderMap, uri: Uri| async move {
         let query = Box::pin(async {
-            let params = QueryParams::parse(uri.query().unwrap_or_default())?;
+            let params = QueryParams::from_url(&uri)?;
             respond(route, &TraceReader::new(&api, &headers, PartialMark::Hidden)?, &params).await
         });
         run_limited(&api, label, &headers, query).await
@@ -106,7 +104,7 @@ async fn respond(
         }
         ZipkinRoute::Traces => search_traces(reader, params).await,
         ZipkinRoute::TraceMany => {
-            let found = reader.fetch_traces(&parse_ids(required("traceIds")?)?, None).await?;
+            let found = reader.fetch_traces(&parse_ids(required("traceIds")?)?).await?;
             traces_response(reader, found).await
         }
         ZipkinRoute::Dependencies => {
@@ -114,13 +112,7 @@ async fn respond(
             Ok(reader.finish(serialize_json(&found.value)?, &found.missing))
         }
         ZipkinRoute::AutocompleteKeys => {
-            let request = TagNamesQuery {
-                scope: TagScope::All,
-                query: String::new(),
-                range: None,
-                limit: 0,
-                may_sample: false,
-            };
+            let request = TagNamesQuery::default();
             let found = reader.api.coordinator.tag_names(&reader.tenants, &request).await?;
             let scopes = found.value.scopes.into_iter();
             let scopes = scopes.filter(|scope| matches!(&*scope.name, "span" | "resource"));
@@ -142,14 +134,14 @@ async fn get_trace(
 ) -> Response {
     let query = async {
         let reader = TraceReader::new(&api, &headers, PartialMark::Hidden)?;
-        let PartialResult { value, missing } = reader.fetch_traces(&[parse_id(&id)?], None).await?;
+        let PartialResult { value, missing } = reader.fetch_traces(&[parse_id(&id)?]).await?;
         let Some(weight) = value.first().map(|found| found.weight) else {
             return Err(match missing.causes() {
                 Some(why) => ApiError::unavailable(format!("{why}, so {id} may exist")),
                 None => ApiError::new(StatusCode::NOT_FOUND, format!("{id} not found")),
             });
         };
-        let response = encode_traces(&reader, value, "", "").await?;
+        let response = reader.encode_traces(value, JSON_GROWTH, ["", ""], write_trace_json).await?;
         Ok(with_weight_header(reader.finish(response, &missing), weight))
     };
     run_limited(&api, "zipkin_trace", &headers, query).await
@@ -240,26 +232,7 @@ async fn traces_response(
     reader: &TraceReader<'_>,
     found: PartialResult<Vec<FetchedTrace>>,
 ) -> Result<Response, ApiError> {
-    let response = encode_traces(reader, found.value, "[", "]").await?;
+    let response =
+        reader.encode_traces(found.value, JSON_GROWTH, ["[", "]"], write_trace_json).await?;
     Ok(reader.finish(response, &found.missing))
-}
-
-/// The traces with commas between them.
-async fn encode_traces(
-    reader: &TraceReader<'_>,
-    traces: Vec<FetchedTrace>,
-    open: &'static str,
-    close: &'static str,
-) -> Result<Response, ApiError> {
-    let bytes: u64 =
-        traces.iter().map(|found| traces_bytes(std::slice::from_ref(&found.trace))).sum();
-    let response = reader.api.encode_json(JSON_GROWTH * bytes, move |out| {
-        out.write_all(open.as_bytes())?;
-        for (at, found) in traces.iter().enumerate() {
-            out.write_all(if at == 0 { b"" } else { b"," })?;
-            write_trace_json(&found.trace, out)?;
-        }
-        out.write_all(close.as_bytes())
-    });
-    response.await
 }

@@ -349,6 +349,30 @@ impl Pipeline {
     pub fn filter(filter: FieldExpr) -> Pipeline {
         Pipeline { stages: vec![PipelineStage::Spanset(SpansetExpr::Filter(filter))] }
     }
+
+    /// The filters of its spanset stages, from left to right.
+    pub fn filters(&self) -> Vec<&FieldExpr> {
+        let mut found = Vec::new();
+        for stage in &self.stages {
+            if let PipelineStage::Spanset(spansets) = stage {
+                spansets.collect_filters(&mut found);
+            }
+        }
+        found
+    }
+}
+
+impl SpansetExpr {
+    fn collect_filters<'a>(&'a self, found: &mut Vec<&'a FieldExpr>) {
+        match self {
+            SpansetExpr::Filter(filter) => found.push(filter),
+            SpansetExpr::Pipeline(pipeline) => found.extend(pipeline.filters()),
+            SpansetExpr::Binary { left, right, .. } => {
+                left.collect_filters(found);
+                right.collect_filters(found);
+            }
+        }
+    }
 }
 
 impl FieldExpr {
@@ -366,11 +390,21 @@ impl FieldExpr {
         FieldExpr::compare(field, CompareOp::Eq, Static::string(text))
     }
 
+    /// The terms of `&&`, or else the expression itself.
+    pub fn conjuncts(&self) -> &[FieldExpr] {
+        match self {
+            FieldExpr::And(terms) => terms,
+            other => std::slice::from_ref(other),
+        }
+    }
+
     /// All of the terms, in normal form.
     pub fn and(terms: impl IntoIterator<Item = FieldExpr>) -> FieldExpr {
         let mut flat = Vec::new();
         for term in terms {
             match term {
+                // The parser appends term by term, and copying the list each time would be quadratic.
+                FieldExpr::And(inner) if flat.is_empty() => flat = inner,
                 FieldExpr::And(inner) => flat.extend(inner),
                 other => flat.push(other),
             }
@@ -383,6 +417,7 @@ impl FieldExpr {
         let mut flat = Vec::new();
         for term in terms {
             match term {
+                FieldExpr::Or(inner) if flat.is_empty() => flat = inner,
                 FieldExpr::Or(inner) => flat.extend(inner),
                 other => flat.push(other),
             }

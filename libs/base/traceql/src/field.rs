@@ -305,13 +305,9 @@ impl FieldRef {
             FieldRef::Attribute { parent: true, .. } | FieldRef::AnySpan(_) | FieldRef::Parent => {
                 smallvec![]
             }
-            FieldRef::Attribute { scope: Some(scope), name, .. } => {
-                smallvec![ScopedField::Attribute(*scope, Arc::clone(name))]
-            }
-            FieldRef::Attribute { scope: None, name, .. } => smallvec![
-                ScopedField::Attribute(AttributeScope::Span, Arc::clone(name)),
-                ScopedField::Attribute(AttributeScope::Resource, Arc::clone(name)),
-            ],
+            FieldRef::Attribute { scope, name, .. } => AttributeScope::expand(*scope)
+                .map(|scope| ScopedField::Attribute(scope, Arc::clone(name)))
+                .collect(),
             FieldRef::Intrinsic { intrinsic, .. } => smallvec![ScopedField::Intrinsic(*intrinsic)],
         }
     }
@@ -343,6 +339,15 @@ impl FieldRef {
     /// Whether the field is of the parent span.
     pub const fn is_parent(&self) -> bool {
         matches!(self, FieldRef::Parent | FieldRef::Attribute { parent: true, .. })
+    }
+
+    /// Whether its value depends on other spans of the trace.
+    pub const fn is_trace_level(&self) -> bool {
+        match self {
+            FieldRef::Intrinsic { intrinsic, .. } => intrinsic.is_trace_level(),
+            FieldRef::Attribute { parent, .. } => *parent,
+            FieldRef::AnySpan(_) | FieldRef::Parent => true,
+        }
     }
 }
 

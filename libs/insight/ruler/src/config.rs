@@ -10,7 +10,7 @@ use clew_runtime::units::{AutoBytes, ByteSize};
 use serde::{Deserialize, Serialize};
 
 /// The settings of a querier that concern the ruler.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub struct RulerConfig {
     pub multitenancy_enabled: bool,
     pub slo: SloConfig,
@@ -92,7 +92,7 @@ impl Default for IncidentsConfig {
 
 impl IncidentsConfig {
     pub(crate) fn may_page(&self, environment: &str) -> bool {
-        !self.ticket_environments.iter().any(|name| name.eq_ignore_ascii_case(environment))
+        !self.ticket_environments.iter().any(|name| name.trim().eq_ignore_ascii_case(environment))
     }
 }
 

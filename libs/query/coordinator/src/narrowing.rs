@@ -17,7 +17,7 @@ use futures::future::join_all;
 use futures::stream::{self, StreamExt};
 
 use crate::cost::StepCost;
-use crate::error::{ReadResult, to_service_error};
+use crate::error::ReadResult;
 use crate::fanout::leaf_query::SearchLeafQuery;
 use crate::fanout::scope::QueryScope;
 use crate::partial::missing::MissingSources;
@@ -197,7 +197,7 @@ impl QueryScope<'_> {
             spans_per_spanset: 1,
             ..SearchRequest::default()
         };
-        let plan = SearchPlan::new(&selector.query, &request).map_err(to_service_error)?;
+        let plan = SearchPlan::new(&selector.query, &request)?;
         let query = SearchLeafQuery { request: &request, plan: &plan, deadline: None };
         let mut heads = self.snapshot.with_sources(Vec::new(), |_| true);
         if selector.reads_logs {
@@ -209,7 +209,7 @@ impl QueryScope<'_> {
             self.with_snapshot(&heads).query_leaves(&[], &query, &mut of_heads)
         );
         let (in_blocks, in_heads) = (in_blocks?, in_heads?);
-        let (mut selected, mut cost) = (SelectedTraces::default(), StepCost::new("", 0));
+        let (mut selected, mut cost) = (SelectedTraces::default(), StepCost::default());
         selected.is_in_heads = in_heads.iter().any(|response| !response.traces.is_empty());
         for response in in_blocks.iter().chain(&in_heads) {
             cost.add(0, response.inspected.as_ref());

@@ -23,17 +23,18 @@ mod waves;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use clew_model::{Trace, TraceId};
+use clew_model::Trace;
 use clew_proto::query::v1::{FoundTrace, SearchResponse};
 
 use self::deadline::SearchDeadline;
 use self::leaf_search::LeafSearch;
 use self::order::{SortOrder, TraceRank};
-use self::trace_match::{TraceEvalError, evaluate_trace};
+use self::trace_match::evaluate_trace;
 use self::value_budget::within_value_budget;
 use self::waves::open_ahead;
 use crate::QueryError;
 use crate::engine::{LeafOutcome, QueryEngine};
+use crate::error::GATHERED_TRACES;
 use crate::plan::SearchPlan;
 use crate::source::SpanSource;
 
@@ -116,59 +117,32 @@ impl QueryEngine {
 /// [`QueryError`] if the query cannot be evaluated on the data or a trace is damaged.
 pub fn search_traces(traces: &[Trace], plan: &SearchPlan) -> Result<SearchResponse, QueryError> {
     let mut ranked = RankedTraces::new();
-    let mut response = SearchResponse::default();
     let mut inspected = clew_proto::query::v1::Inspected::default();
     for trace in traces {
         inspected.traces += 1;
         inspected.spans += trace.spans.len() as u64;
         inspected.bytes += crate::engine::trace_bytes(trace);
-        let found = evaluate_trace(trace, plan)
-            .map_err(|error| to_query_error(error, &gathered_source_name()))?;
-        if let Some(found) = found {
-            insert_ranked(&mut ranked, trace.id, found, plan);
+        let found =
+            evaluate_trace(trace, plan).map_err(|error| error.in_source(GATHERED_TRACES))?;
+        let Some(found) = found else { continue };
+        let rank = plan.page().order.rank(trace.id, &found);
+        if !plan.page().is_passed(rank) {
+            ranked.insert(rank, found);
+        }
+        if ranked.len() > plan.limit() {
+            ranked.pop_last();
         }
     }
-    response.traces = ranked.into_values().collect();
-    response.inspected = Some(inspected);
-    Ok(response)
+    let traces = ranked.into_values().collect();
+    Ok(SearchResponse { traces, inspected: Some(inspected), ..SearchResponse::default() })
 }
 
 /// The entries of the matching traces of one source.
 pub(crate) fn evaluate_traces(
     traces: &[Trace],
     plan: &SearchPlan,
-    source: &Arc<str>,
+    source: &str,
 ) -> Result<Vec<FoundTrace>, QueryError> {
     let evaluated = traces.iter().map(|trace| evaluate_trace(trace, plan).transpose());
-    evaluated.flatten().collect::<Result<_, _>>().map_err(|error| to_query_error(error, source))
-}
-
-/// A trace that was merged from several sources belongs to none of them, so errors use this name.
-fn gathered_source_name() -> Arc<str> {
-    Arc::from("gathered traces")
-}
-
-fn to_query_error(error: TraceEvalError, source: &Arc<str>) -> QueryError {
-    match error {
-        TraceEvalError::Evaluate(error) => QueryError::Evaluate(error),
-        TraceEvalError::Damaged(error) => {
-            QueryError::Damaged { source_name: Arc::clone(source), reason: error.to_string() }
-        }
-    }
-}
-
-/// Inserts an entry, and keeps those that are on the page of the plan.
-pub(crate) fn insert_ranked(
-    ranked: &mut RankedTraces,
-    id: TraceId,
-    found: FoundTrace,
-    plan: &SearchPlan,
-) {
-    let rank = plan.page().order.rank(id, &found);
-    if !plan.page().is_passed(rank) {
-        ranked.insert(rank, found);
-    }
-    if ranked.len() > plan.limit() {
-        ranked.pop_last();
-    }
+    evaluated.flatten().collect::<Result<_, _>>().map_err(|error| error.in_source(source))
 }

@@ -40,7 +40,7 @@ impl PromqlPlan {
     /// # Errors
     /// [`PromqlError`] if the query is invalid or not supported.
     pub fn new(query: &str, grid: EvalGrid) -> Result<PromqlPlan, PromqlError> {
-        plan(query, grid, MetricSchema::default())
+        PromqlPlan::with_schema(query, grid, MetricSchema::default())
     }
 
     /// The same with the dimensions and bounds of a schema.
@@ -50,34 +50,30 @@ impl PromqlPlan {
     pub fn with_schema(
         query: &str,
         grid: EvalGrid,
-        schema: MetricSchema,
+        mut schema: MetricSchema,
     ) -> Result<PromqlPlan, PromqlError> {
-        plan(query, grid, schema)
-    }
-}
-
-fn plan(query: &str, grid: EvalGrid, mut schema: MetricSchema) -> Result<PromqlPlan, PromqlError> {
-    let expr = strip_parentheses(guard::parse(query)?);
-    let (selections, regexes) = (Vec::new(), RegexCompiler::default());
-    let named_labels = HashSet::new();
-    let mut compiler =
-        PromqlCompiler { grid, regexes, named_labels, selections, depth: 0, nodes: 0 };
-    let root = match (expr.value_type(), expr) {
-        (ValueType::Matrix | ValueType::String, _) if !grid.is_instant() => {
-            let message = "a range query must return a number or an instant vector: use a \
+        let expr = strip_parentheses(guard::parse(query)?);
+        let (selections, regexes) = (Vec::new(), RegexCompiler::default());
+        let named_labels = HashSet::new();
+        let mut compiler =
+            PromqlCompiler { grid, regexes, named_labels, selections, depth: 0, nodes: 0 };
+        let root = match (expr.value_type(), expr) {
+            (ValueType::Matrix | ValueType::String, _) if !grid.is_instant() => {
+                let message = "a range query must return a number or an instant vector: use a \
                            function such as rate(), or an instant query";
-            return Err(PromqlError::Syntax(message.to_owned()));
-        }
-        (_, Expr::StringLiteral(text)) => PlanRoot::String(text.val),
-        (ValueType::Matrix, range) => {
-            let (node, samples) = compiler.range(range, CounterWindow::Total, grid)?;
-            PlanRoot::Range(node, samples.grid)
-        }
-        (_, expr) => PlanRoot::Instant(compiler.node(expr, grid)?),
-    };
-    let bytes = 2 * (query.len() + compiler.nodes * NODE_BYTES) + compiler.regexes.bytes();
-    schema.add_default_dimensions(|label| compiler.named_labels.contains(label));
-    Ok(PromqlPlan { grid, root, selections: compiler.selections, schema, bytes })
+                return Err(PromqlError::Syntax(message.to_owned()));
+            }
+            (_, Expr::StringLiteral(text)) => PlanRoot::String(text.val),
+            (ValueType::Matrix, range) => {
+                let (node, samples) = compiler.range(range, CounterWindow::Total, grid)?;
+                PlanRoot::Range(node, samples.grid)
+            }
+            (_, expr) => PlanRoot::Instant(compiler.node(expr, grid)?),
+        };
+        let bytes = 2 * (query.len() + compiler.nodes * NODE_BYTES) + compiler.regexes.bytes();
+        schema.add_default_dimensions(|label| compiler.named_labels.contains(label));
+        Ok(PromqlPlan { grid, root, selections: compiler.selections, schema, bytes })
+    }
 }
 
 pub(crate) struct PromqlCompiler {
@@ -105,7 +101,11 @@ impl PromqlCompiler {
             Expr::Unary(inner) => self.node(*inner.expr, grid).map(|node| {
                 PlanNode::arithmetic(ArithmeticOperator::Multiply, PlanNode::Number(-1.0), node)
             }),
-            Expr::VectorSelector(selector) => self.instant_selector(&selector, grid),
+            Expr::VectorSelector(selector) => {
+                let times = self.selector_times(&selector, grid)?;
+                let selector = self.selector(&selector)?;
+                Ok(self.select(selector, times, CounterWindow::Total))
+            }
             Expr::Aggregate(aggregate) => self.aggregate(aggregate, grid),
             Expr::Binary(binary) => self.binary(binary, grid),
             Expr::Call(call) => self.call(call, grid),
@@ -124,17 +124,6 @@ impl PromqlCompiler {
         grid: EvalGrid,
     ) -> Result<Box<PlanNode>, PromqlError> {
         self.node(expr, grid).map(Box::new)
-    }
-
-    fn instant_selector(
-        &mut self,
-        selector: &VectorSelector,
-        grid: EvalGrid,
-    ) -> Result<PlanNode, PromqlError> {
-        let times =
-            self.apply_time_modifiers(grid, selector.at.as_ref(), selector.offset.as_ref())?;
-        let selector = self.selector(selector)?;
-        Ok(self.select(selector, times, CounterWindow::Total))
     }
 
     pub(crate) fn selector(
@@ -189,8 +178,16 @@ impl PromqlCompiler {
         self.add_selection(selection)
     }
 
+    pub(crate) fn selector_times(
+        &self,
+        selector: &VectorSelector,
+        grid: EvalGrid,
+    ) -> Result<EvalGrid, PromqlError> {
+        self.apply_time_modifiers(grid, selector.at.as_ref(), selector.offset.as_ref())
+    }
+
     /// The times at which series are read for the times of `grid`, given `@` and `offset`.
-    pub(crate) fn apply_time_modifiers(
+    fn apply_time_modifiers(
         &self,
         grid: EvalGrid,
         at: Option<&AtModifier>,
@@ -215,11 +212,7 @@ impl PromqlCompiler {
     ) -> Result<(PlanNode, RangeSamples), PromqlError> {
         match range {
             Expr::MatrixSelector(matrix) => {
-                let ends = self.apply_time_modifiers(
-                    grid,
-                    matrix.vs.at.as_ref(),
-                    matrix.vs.offset.as_ref(),
-                )?;
+                let ends = self.selector_times(&matrix.vs, grid)?;
                 let samples = samples(ends, millis(matrix.range)?, MINUTE_MILLIS)?;
                 let selector = self.selector(&matrix.vs)?;
                 Ok((self.select(selector, samples.grid, window), samples))
@@ -240,11 +233,7 @@ impl PromqlCompiler {
         grid: EvalGrid,
     ) -> Result<PlanNode, PromqlError> {
         let AggregateExpr { op, expr, param, modifier } = aggregate;
-        let grouping = match modifier {
-            None => Grouping::By(Vec::new()),
-            Some(LabelModifier::Include(labels)) => Grouping::By(labels.labels),
-            Some(LabelModifier::Exclude(labels)) => Grouping::Without(labels.labels),
-        };
+        let grouping = modifier.map_or(Grouping::By(Vec::new()), grouping);
         if let Grouping::By(labels) = &grouping {
             self.named_labels.extend(labels.iter().cloned());
         }
@@ -283,8 +272,10 @@ impl PromqlCompiler {
         let operator = operator(op, modifier.return_bool)?;
         let matching = Box::new(matching(modifier));
         let copied = matching.group.iter().flat_map(|group| &group.labels);
-        let compared = matching.labels.iter().filter(|_| matching.on);
-        self.named_labels.extend(copied.chain(compared).cloned());
+        self.named_labels.extend(copied.cloned());
+        if let Grouping::By(compared) = &matching.key {
+            self.named_labels.extend(compared.iter().cloned());
+        }
         let is_join = !matches!(operator, BinaryOperator::Set(_))
             && [&lhs, &rhs].iter().all(|side| side.value_type() == ValueType::Vector);
         if !is_join && matching.fill_left.or(matching.fill_right).is_some() {
@@ -339,12 +330,15 @@ fn operator(op: TokenType, truth: bool) -> Result<BinaryOperator, PromqlError> {
     })
 }
 
+fn grouping(modifier: LabelModifier) -> Grouping {
+    match modifier {
+        LabelModifier::Include(labels) => Grouping::By(labels.labels),
+        LabelModifier::Exclude(labels) => Grouping::Without(labels.labels),
+    }
+}
+
 fn matching(modifier: BinModifier) -> VectorMatching {
-    let (on, labels) = match modifier.matching {
-        None => (false, Vec::new()),
-        Some(LabelModifier::Include(labels)) => (true, labels.labels),
-        Some(LabelModifier::Exclude(labels)) => (false, labels.labels),
-    };
+    let key = modifier.matching.map(grouping).unwrap_or_default();
     let group = match modifier.card {
         VectorMatchCardinality::OneToOne | VectorMatchCardinality::ManyToMany => None,
         VectorMatchCardinality::ManyToOne(labels) => {
@@ -355,7 +349,7 @@ fn matching(modifier: BinModifier) -> VectorMatching {
         }
     };
     let (fill_left, fill_right) = (modifier.fill_values.lhs, modifier.fill_values.rhs);
-    VectorMatching { on, labels, group, fill_left, fill_right }
+    VectorMatching { key, group, fill_left, fill_right }
 }
 
 /// Removes parentheses around an expression.
@@ -388,8 +382,7 @@ pub(crate) fn millis(duration: Duration) -> Result<i64, PromqlError> {
 fn offset(offset: Option<&Offset>) -> Result<i64, PromqlError> {
     match offset {
         None => Ok(0),
-        Some(Offset::Pos(by)) if by.is_zero() => Ok(0),
-        Some(Offset::Neg(by)) if by.is_zero() => Ok(0),
+        Some(Offset::Pos(by) | Offset::Neg(by)) if by.is_zero() => Ok(0),
         Some(Offset::Pos(by)) => millis(*by),
         Some(Offset::Neg(by)) => millis(*by).map(|by| -by),
     }

@@ -11,7 +11,7 @@ use clew_model::{TimeInterval, Trace, TraceId};
 use clew_sampling::{TopSpan, TraceClass, WholeTraceFacts};
 
 use crate::CompactorError;
-use crate::context::{MergeContext, compute};
+use crate::context::MergeContext;
 use crate::deleted_traces::deleted_traces;
 use crate::pages::InputBlock;
 
@@ -161,8 +161,7 @@ pub(super) async fn read_traces(
 ) -> Result<Vec<TraceRecord>, CompactorError> {
     let mut traces = Vec::new();
     for input in inputs {
-        let object = spec.inputs.iter().find(|object| object.key == input.object);
-        let deleted = deleted_traces(spec, &input.entry.tenant, object.map_or(0, |o| o.revision));
+        let deleted = deleted_traces(spec, &input.entry.tenant, input.object);
         let table = input.trace_table(context.bucket).await?;
         let read = move || {
             let mut names = RootNames::default();
@@ -173,7 +172,7 @@ pub(super) async fn read_traces(
             traces.extend(entries.map(|entry| TraceRecord::new(entry, &mut names)));
             traces
         };
-        traces = compute(context, read).await?;
+        traces = context.throttle.compute(read).await?;
     }
     let join = move || {
         traces.sort_unstable_by_key(|trace| trace.id);
@@ -187,5 +186,5 @@ pub(super) async fn read_traces(
         traces.shrink_to_fit();
         traces
     };
-    compute(context, join).await
+    context.throttle.compute(join).await
 }

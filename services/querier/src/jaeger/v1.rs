@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use axum::response::Response;
 use clew_coordinator::{MissingSources, PartialResult};
-use clew_engine::traces_bytes;
 use clew_jaeger::{JaegerTrace, format_trace_id};
 use clew_model::time::parse_duration;
 use clew_model::{TimeRange, TraceId, UnixNanos};
@@ -19,8 +18,9 @@ use super::filter::JaegerFilter;
 use super::params::{JaegerParams, parse_trace_id};
 use super::{find_trace, shown_service, stored_service};
 use crate::http::error::ApiError;
+use crate::http::query::QueryOutcome;
 use crate::http::response::{encoding_error, json, with_weight_header};
-use crate::trace_reader::{FetchedTrace, TraceReader, TraceSearch};
+use crate::trace_reader::{FetchedTrace, TraceReader, TraceSearch, fetched_bytes};
 
 pub(super) const TRACE_NOT_FOUND: &str = "trace not found";
 
@@ -82,7 +82,7 @@ pub(super) fn error_body(error: &ApiError) -> Value {
 pub(super) async fn services(
     reader: &TraceReader<'_>,
     parameters: &JaegerParams,
-) -> Result<PartialResult<Response>, ApiError> {
+) -> QueryOutcome<Response> {
     let PartialResult { value, missing } = reader.list_services().await?;
     let names: BTreeSet<&str> = value.iter().map(|name| shown_service(name)).collect();
     respond(parameters, &names, names.len(), missing)
@@ -93,7 +93,7 @@ pub(super) async fn operation_names(
     reader: &TraceReader<'_>,
     parameters: &JaegerParams,
     service: &str,
-) -> Result<PartialResult<Response>, ApiError> {
+) -> QueryOutcome<Response> {
     let PartialResult { value, missing } = reader.list_operations(stored_service(service)).await?;
     let names: BTreeSet<String> = value.into_iter().map(|operation| operation.name).collect();
     respond(parameters, &names, names.len(), missing)
@@ -103,7 +103,7 @@ pub(super) async fn operation_names(
 pub(super) async fn operations(
     reader: &TraceReader<'_>,
     parameters: &JaegerParams,
-) -> Result<PartialResult<Response>, ApiError> {
+) -> QueryOutcome<Response> {
     let PartialResult { value, missing } = list_operations(reader, parameters, "").await?;
     respond(parameters, &value, value.len(), missing)
 }
@@ -114,7 +114,7 @@ pub(super) async fn list_operations(
     reader: &TraceReader<'_>,
     parameters: &JaegerParams,
     unspecified: &'static str,
-) -> Result<PartialResult<Vec<Value>>, ApiError> {
+) -> QueryOutcome<Vec<Value>> {
     let (service, kinds) = (parameters.require("service")?, parameters.span_kinds()?);
     let PartialResult { value, missing } = reader.list_operations(stored_service(service)).await?;
     let shown =
@@ -132,7 +132,7 @@ pub(super) async fn list_operations(
 pub(super) async fn search(
     reader: &TraceReader<'_>,
     parameters: &JaegerParams,
-) -> Result<PartialResult<Response>, ApiError> {
+) -> QueryOutcome<Response> {
     let mut ids = parameters.all("traceID").map(parse_trace_id).collect::<Result<Vec<_>, _>>()?;
     if ids.is_empty() {
         let found = reader.search_traces(&parse_search(reader, parameters)?).await?;
@@ -140,7 +140,7 @@ pub(super) async fn search(
     }
     let mut seen = BTreeSet::new();
     ids.retain(|id| seen.insert(*id));
-    let found = reader.fetch_traces(&ids, None).await?;
+    let found = reader.fetch_traces(&ids).await?;
     reader.check_complete(&found.missing)?;
     ids.retain(|id| found.value.iter().all(|fetched| fetched.trace.id != *id));
     let not_found = |id| json!({"msg": TRACE_NOT_FOUND, "traceID": format_trace_id(id)});
@@ -152,23 +152,22 @@ pub(super) async fn trace(
     reader: &TraceReader<'_>,
     parameters: &JaegerParams,
     id: TraceId,
-) -> Result<PartialResult<Response>, ApiError> {
+) -> QueryOutcome<Response> {
     // These are only hints, and a trace is returned whole wherever it is.
     parameters.time_in_micros("start")?;
     parameters.time_in_micros("end")?;
     let PartialResult { value, missing } = find_trace(reader, id).await?;
     let weight = value.weight;
     let found = PartialResult { value: vec![value], missing };
-    let PartialResult { value, missing } =
-        respond_with_traces(reader, parameters, found, Vec::new()).await?;
-    Ok(PartialResult { value: with_weight_header(value, weight), missing })
+    let response = respond_with_traces(reader, parameters, found, Vec::new()).await?;
+    Ok(PartialResult { value: with_weight_header(response.value, weight), ..response })
 }
 
 /// `GET /api/dependencies`
 pub(super) async fn dependencies(
     reader: &TraceReader<'_>,
     parameters: &JaegerParams,
-) -> Result<PartialResult<Response>, ApiError> {
+) -> QueryOutcome<Response> {
     let end = parameters.time_in_millis("endTs")?;
     let end = end.unwrap_or_else(|| reader.api.deps.clock.now_unix());
     let longest = Some(reader.limits.metrics_range_max.0).filter(|longest| !longest.is_zero());
@@ -186,7 +185,7 @@ pub(super) async fn dependencies(
 pub(super) async fn list_links(
     reader: &TraceReader<'_>,
     range: TimeRange,
-) -> Result<PartialResult<Vec<DependencyLink>>, ApiError> {
+) -> QueryOutcome<Vec<DependencyLink>> {
     let PartialResult { value, missing } = reader.list_dependencies(range).await?;
     let mut links: BTreeMap<(&str, &str), u64> = BTreeMap::new();
     for edge in value.iter().filter(|edge| edge.is_between_services) {
@@ -203,7 +202,7 @@ pub(super) async fn list_links(
 }
 
 /// `GET /api/metrics/minstep`, in milliseconds. Shorter steps are accepted, but show no more.
-pub(super) fn min_step(parameters: &JaegerParams) -> Result<PartialResult<Response>, ApiError> {
+pub(super) fn min_step(parameters: &JaegerParams) -> QueryOutcome<Response> {
     respond(parameters, &(MINUTE_NANOS / 1_000_000), 0, MissingSources::default())
 }
 
@@ -256,7 +255,7 @@ fn respond(
     data: &impl Serialize,
     total: usize,
     missing: MissingSources,
-) -> Result<PartialResult<Response>, ApiError> {
+) -> QueryOutcome<Response> {
     let envelope = JaegerEnvelope::new(data, total, Vec::new(), &missing);
     let mut body = Vec::new();
     encode(&envelope, parameters.is_pretty(), &mut body).map_err(|error| encoding_error(&error))?;
@@ -268,9 +267,8 @@ async fn respond_with_traces(
     parameters: &JaegerParams,
     PartialResult { value, missing }: PartialResult<Vec<FetchedTrace>>,
     errors: Vec<Value>,
-) -> Result<PartialResult<Response>, ApiError> {
-    let bytes: u64 =
-        value.iter().map(|fetched| traces_bytes(std::slice::from_ref(&fetched.trace))).sum();
+) -> QueryOutcome<Response> {
+    let bytes = fetched_bytes(&value);
     let traces: Vec<_> = value.into_iter().map(LazyJaegerTrace).collect();
     let (envelope, is_pretty) =
         (JaegerEnvelope::new(traces, 0, errors, &missing), parameters.is_pretty());

@@ -2,11 +2,9 @@
 //! so a failure to read something fails the request.
 
 use std::collections::{BTreeSet, HashSet};
-use std::io::Write as _;
 
 use axum::response::Response;
 use clew_coordinator::{MissingSources, PartialResult};
-use clew_engine::traces_bytes;
 use clew_model::otlp::{IdStyle, SpanView, stream_resource_spans_json};
 use clew_model::{TimeRange, TraceId};
 use clew_runtime::{ServiceError, memory_budget};
@@ -19,6 +17,7 @@ use super::params::{JaegerParams, required};
 use super::v1::{DependencyLink, list_links, list_operations};
 use super::{find_trace, shown_service};
 use crate::http::error::ApiError;
+use crate::http::query::QueryOutcome;
 use crate::http::response::{json, serialize_json, with_weight_header};
 use crate::trace_reader::{FetchedTrace, TraceReader, TraceSearch};
 
@@ -30,9 +29,7 @@ pub(super) fn error_body(error: &ApiError) -> Value {
 }
 
 /// `GET /api/v3/services`
-pub(super) async fn services(
-    reader: &TraceReader<'_>,
-) -> Result<PartialResult<Response>, ApiError> {
+pub(super) async fn services(reader: &TraceReader<'_>) -> QueryOutcome<Response> {
     let PartialResult { value, missing } = reader.list_services().await?;
     let names: BTreeSet<&str> = value.iter().map(|name| shown_service(name)).collect();
     respond(&json!({"services": names}), missing)
@@ -42,7 +39,7 @@ pub(super) async fn services(
 pub(super) async fn operations(
     reader: &TraceReader<'_>,
     parameters: &JaegerParams,
-) -> Result<PartialResult<Response>, ApiError> {
+) -> QueryOutcome<Response> {
     let PartialResult { value, missing } = list_operations(reader, parameters, "internal").await?;
     respond(&json!({"operations": value}), missing)
 }
@@ -52,7 +49,7 @@ pub(super) async fn trace(
     reader: &TraceReader<'_>,
     parameters: &JaegerParams,
     id: TraceId,
-) -> Result<PartialResult<Response>, ApiError> {
+) -> QueryOutcome<Response> {
     // These are only hints, and a trace is returned whole wherever it is.
     parameters.timestamp("startTime")?;
     parameters.timestamp("endTime")?;
@@ -66,7 +63,7 @@ pub(super) async fn trace(
 pub(super) async fn search(
     reader: &TraceReader<'_>,
     parameters: &JaegerParams,
-) -> Result<PartialResult<Response>, ApiError> {
+) -> QueryOutcome<Response> {
     let PartialResult { value, missing } = reader.search_traces(&parse_search(parameters)?).await?;
     if value.is_empty() && missing.is_empty() {
         return Err(ApiError::new(StatusCode::NOT_FOUND, "No traces found"));
@@ -78,7 +75,7 @@ pub(super) async fn search(
 pub(super) async fn summaries(
     reader: &TraceReader<'_>,
     parameters: &JaegerParams,
-) -> Result<PartialResult<Response>, ApiError> {
+) -> QueryOutcome<Response> {
     let PartialResult { value, mut missing } =
         reader.locate_traces(&parse_search(parameters)?).await?;
     let (mut body, mut lookups) = (String::from("{\"summaries\":["), reader.stream_traces(value));
@@ -99,7 +96,7 @@ pub(super) async fn summaries(
 pub(super) async fn dependencies(
     reader: &TraceReader<'_>,
     parameters: &JaegerParams,
-) -> Result<PartialResult<Response>, ApiError> {
+) -> QueryOutcome<Response> {
     let range = parse_range(parameters, "startTime", "endTime")?;
     let PartialResult { value, missing } = list_links(reader, range).await?;
     // In the JSON of protobuf, 64-bit integers are strings.
@@ -135,7 +132,7 @@ fn parse_range(parameters: &JaegerParams, from: &str, to: &str) -> Result<TimeRa
     Ok(TimeRange { start, end })
 }
 
-fn respond(body: &Value, missing: MissingSources) -> Result<PartialResult<Response>, ApiError> {
+fn respond(body: &Value, missing: MissingSources) -> QueryOutcome<Response> {
     Ok(PartialResult { value: serialize_json(body)?, missing })
 }
 
@@ -144,16 +141,10 @@ async fn encode_traces(
     reader: &TraceReader<'_>,
     traces: Vec<FetchedTrace>,
 ) -> Result<Response, ApiError> {
-    let bytes: u64 =
-        traces.iter().map(|fetched| traces_bytes(std::slice::from_ref(&fetched.trace))).sum();
-    let response = reader.api.encode_json(JSON_GROWTH * bytes, move |out| {
-        out.write_all(b"{\"result\":{\"resourceSpans\":[")?;
-        for (at, fetched) in traces.iter().enumerate() {
-            out.write_all(if at == 0 { b"" } else { b"," })?;
-            // Grafana's decoder refuses the names of enums.
-            stream_resource_spans_json(&fetched.trace, IdStyle::HexWithEnumNumbers, out)?;
-        }
-        out.write_all(b"]}}")
+    let wrapper = [r#"{"result":{"resourceSpans":["#, "]}}"];
+    // Grafana's decoder refuses the names of enums.
+    let response = reader.encode_traces(traces, JSON_GROWTH, wrapper, |trace, out| {
+        stream_resource_spans_json(trace, IdStyle::HexWithEnumNumbers, out)
     });
     response.await
 }

@@ -2,16 +2,17 @@
 
 use clew_analysis::TenantReader;
 use clew_analysis::services::{CallSummary, list_calls, suggest};
+use clew_api::link::escape;
 use clew_api::services::{
     Health, RequestHealth, ServiceGraphQuery, ServiceHealthQuery, TrafficFigures,
 };
 use clew_api::slos::{SloReport, SloWindow, SlosQuery};
 use clew_api::{ESTIMATE_NOTE, variant_name};
-use clew_coordinator::{MissingSources, PartialResult};
+use clew_coordinator::PartialResult;
 use clew_promql::connection_name;
 use serde_json::json;
 
-use super::call::{ToolCall, escape};
+use super::call::ToolCall;
 use super::report::{ReportList, ToolReport, round_number, without};
 use crate::http::error::ApiError;
 use crate::http::query::QueryHandler;
@@ -155,7 +156,7 @@ pub(super) async fn suggest_names(call: &ToolCall) -> Option<String> {
         let reader = TenantReader::new(&call.api.coordinator, &call.tenants);
         let scope = resolve_scope(&call.arguments.scope())?;
         let value = suggest(reader, minutes, call.arguments.text("service"), &scope).await?;
-        Ok(PartialResult { value, missing: MissingSources::default() })
+        Ok(PartialResult::complete(value))
     };
     call.run(ServiceHealthQuery::ROUTE, read).await.ok()?.0
 }

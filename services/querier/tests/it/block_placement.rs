@@ -59,10 +59,7 @@ async fn responses(cluster: &TestCluster) -> Vec<serde_json::Value> {
 }
 
 fn calls(cluster: &TestCluster, result: &str) -> u64 {
-    let metrics = cluster.metrics.render().unwrap();
-    let name = format!("clew_querier_block_calls_total{{result=\"{result}\"}} ");
-    let line = metrics.lines().find_map(|line| line.strip_prefix(&name)).unwrap();
-    line.parse().unwrap()
+    cluster.metric(&format!("clew_querier_block_calls_total{{result=\"{result}\"}}"))
 }
 
 /// A querier that fails every call with this kind of error.
@@ -191,7 +188,7 @@ async fn a_damaged_block_is_missing_whoever_reads_it() {
         .share_blocks("a", &[("b", other.blocks()), ("c", other.blocks()), ("d", other.blocks())]);
     let response = cluster.search("{}", "").await;
     assert_eq!(response.ids(), ["8", "7", "6", "5", "4", "2", "1"]);
-    assert!(response.partial().unwrap().contains("block"), "{:?}", response.partial());
+    response.assert_lacks("block");
 }
 
 #[tokio::test]

@@ -1,14 +1,19 @@
 //! The language as users know it: which queries are accepted, which are refused and why, and what
 //! filters find on a few known spans. One line per statement of the specification.
 
-use std::collections::BTreeMap;
-
 use clew_traceql::eval::Highlighter;
+use clew_traceql::plan::CONDITIONS_MAX;
 use clew_traceql::{
-    AnyFieldCondition, AttributeScope, EvalError, Intrinsic, PATTERNS_MAX, Prefilter,
-    QUERY_BYTES_MAX, SpanFilter, SpanKind, SpanStatus, SpanValues, Static, parse, parse_field,
-    prefilter,
+    AnyFieldCondition, EvalError, Intrinsic, PATTERNS_MAX, Prefilter, QUERY_BYTES_MAX, SpanFilter,
+    SpanKind, SpanStatus, Static, parse, parse_field,
 };
+
+use crate::laws::span::{Attributes, EventOrLink, Span};
+
+fn compile(filter: &str) -> SpanFilter {
+    let query = parse(filter).unwrap_or_else(|error| panic!("{filter}: {error}"));
+    SpanFilter::new(query.as_filter().unwrap())
+}
 
 #[test]
 fn these_queries_are_accepted() {
@@ -78,13 +83,9 @@ fn long_chains_of_spansets_parse_and_print() {
 #[test]
 fn long_operator_chains_do_not_count_as_nesting() {
     let any = vec![".a = 1"; 9000].join(" || ");
-    let filter = SpanFilter::new(parse(&format!("{{ {any} }}")).unwrap().as_filter().unwrap());
-    assert!(matches!(filter.prefilter(), Prefilter::All));
+    assert!(compile(&format!("{{ {any} }}")).prefilter().is_all());
     let all = vec!["span.a = 1"; 9000].join(" && ");
-    let query = parse(&format!("{{ {all} }}")).unwrap();
-    assert!(
-        prefilter(query.as_filter().unwrap()).conditions() <= clew_traceql::plan::CONDITIONS_MAX
-    );
+    assert!(compile(&format!("{{ {all} }}")).prefilter().conditions() <= CONDITIONS_MAX);
 }
 
 #[test]
@@ -92,7 +93,6 @@ fn errors_say_where() {
     let error = parse("{ .a = 1 &&\n  .b == 2 }").unwrap_err();
     assert_eq!((error.line, error.col), (2, 7));
     assert!(error.to_string().starts_with("parse error at line 2, col 7: "));
-    assert_eq!(error.kind(), clew_model::ErrorKind::Invalid);
 }
 
 #[test]
@@ -107,123 +107,61 @@ fn single_fields_are_read() {
     }
 }
 
-/// Attributes by scope and name, intrinsics, events, links.
-#[derive(Default)]
-struct Span {
-    attributes: BTreeMap<(AttributeScope, &'static str), Static>,
-    intrinsics: BTreeMap<Intrinsic, Static>,
-    events: Vec<(&'static str, Vec<(&'static str, Static)>)>,
-    links: Vec<(&'static str, Vec<(&'static str, Static)>)>,
-    parent: BTreeMap<(AttributeScope, &'static str), Static>,
+fn attributes<const N: usize>(pairs: [(&str, Static); N]) -> Attributes {
+    pairs.map(|(name, value)| (name.to_owned(), value)).into()
 }
 
-impl SpanValues for Span {
-    fn attribute(&self, scope: AttributeScope, name: &str) -> Option<Static> {
-        let mut all = self.attributes.iter();
-        all.find(|((at, key), _)| *at == scope && *key == name).map(|(_, value)| value.clone())
-    }
+fn event(name: &str, attributes: Attributes) -> EventOrLink {
+    EventOrLink { attributes, intrinsics: vec![(Intrinsic::EventName, Static::string(name))] }
+}
 
-    fn intrinsic(&self, intrinsic: Intrinsic) -> Option<Static> {
-        self.intrinsics.get(&intrinsic).cloned()
-    }
-
-    fn event_count(&self) -> usize {
-        self.events.len()
-    }
-
-    fn event_attribute(&self, event: usize, name: &str) -> Option<Static> {
-        self.events[event].1.iter().find(|(key, _)| *key == name).map(|(_, value)| value.clone())
-    }
-
-    fn event_intrinsic(&self, event: usize, intrinsic: Intrinsic) -> Option<Static> {
-        (intrinsic == Intrinsic::EventName).then(|| Static::string(self.events[event].0))
-    }
-
-    fn link_count(&self) -> usize {
-        self.links.len()
-    }
-
-    fn link_attribute(&self, link: usize, name: &str) -> Option<Static> {
-        self.links[link].1.iter().find(|(key, _)| *key == name).map(|(_, value)| value.clone())
-    }
-
-    fn link_intrinsic(&self, link: usize, intrinsic: Intrinsic) -> Option<Static> {
-        (intrinsic == Intrinsic::LinkTraceId).then(|| Static::string(self.links[link].0))
-    }
-
-    fn parent_attribute(&self, scope: AttributeScope, name: &str) -> Option<Static> {
-        let mut all = self.parent.iter();
-        all.find(|((at, key), _)| *at == scope && *key == name).map(|(_, value)| value.clone())
-    }
-
-    fn visit_attributes(
-        &self,
-        scope: AttributeScope,
-        index: usize,
-        visit: &mut dyn FnMut(&str, Static),
-    ) {
-        let (_, pairs) = match scope {
-            AttributeScope::Event => &self.events[index],
-            AttributeScope::Link => &self.links[index],
-            _ => {
-                let in_scope = self.attributes.iter().filter(|((at, _), _)| *at == scope);
-                return in_scope.for_each(|((_, key), value)| visit(key, value.clone()));
-            }
-        };
-        pairs.iter().for_each(|(key, value)| visit(key, value.clone()));
-    }
+fn link(trace_id: &str, attributes: Attributes) -> EventOrLink {
+    EventOrLink { attributes, intrinsics: vec![(Intrinsic::LinkTraceId, Static::string(trace_id))] }
 }
 
 fn sample_span() -> Span {
     use Static::{Array, Bool, Duration, Float, Int};
     let text = Static::string;
-    let mut span = Span::default();
-    let attributes = [
-        (AttributeScope::Span, "int", Int(500)),
-        (AttributeScope::Span, "float", Float(0.5)),
-        (AttributeScope::Span, "text", text("hello\nworld")),
-        (AttributeScope::Span, "yes", Bool(true)),
-        (AttributeScope::Span, "no", Bool(false)),
-        (AttributeScope::Span, "both", text("span")),
-        (AttributeScope::Span, "texts", Array(vec![text("a"), text("b")])),
-        (AttributeScope::Span, "ints", Array(vec![Int(1), Int(5)])),
-        (AttributeScope::Span, "zero", Int(0)),
-        (AttributeScope::Resource, "both", text("resource")),
-        (AttributeScope::Resource, "service.name", text("shop")),
-        (AttributeScope::Instrumentation, "lib", text("otel")),
-    ];
-    for (scope, name, value) in attributes {
-        span.attributes.insert((scope, name), value);
+    Span {
+        span: attributes([
+            ("int", Int(500)),
+            ("float", Float(0.5)),
+            ("text", text("hello\nworld")),
+            ("yes", Bool(true)),
+            ("no", Bool(false)),
+            ("both", text("span")),
+            ("texts", Array(vec![text("a"), text("b")])),
+            ("ints", Array(vec![Int(1), Int(5)])),
+            ("zero", Int(0)),
+        ]),
+        resource: attributes([("both", text("resource")), ("service.name", text("shop"))]),
+        instrumentation: attributes([("lib", text("otel"))]),
+        intrinsics: vec![
+            (Intrinsic::Duration, Duration(2_000_000_000)),
+            (Intrinsic::TraceDuration, Duration(4_000_000_000)),
+            (Intrinsic::Name, text("GET /cart")),
+            (Intrinsic::Status, Static::Status(SpanStatus::Error)),
+            (Intrinsic::Kind, Static::Kind(SpanKind::Server)),
+            (Intrinsic::SpanId, text("00000000000000ab")),
+            (Intrinsic::TraceId, text("0000000000000000000000000000beef")),
+            (Intrinsic::RootName, text("checkout")),
+            (Intrinsic::RootService, text("frontend")),
+            (Intrinsic::NestedSetParent, Int(-1)),
+        ],
+        events: vec![
+            event("exception", attributes([("type", text("IO")), ("fatal", Bool(true))])),
+            event("retry", attributes([("type", text("net")), ("count", Int(3))])),
+        ],
+        links: vec![link("000000000000000000000000000000cd", attributes([("why", text("batch"))]))],
+        parent: Some((
+            attributes([("int", Int(7)), ("both", text("parent span"))]),
+            attributes([("both", text("parent resource")), ("service.name", text("gateway"))]),
+        )),
     }
-    span.intrinsics = BTreeMap::from([
-        (Intrinsic::Duration, Duration(2_000_000_000)),
-        (Intrinsic::TraceDuration, Duration(4_000_000_000)),
-        (Intrinsic::Name, text("GET /cart")),
-        (Intrinsic::Status, Static::Status(SpanStatus::Error)),
-        (Intrinsic::Kind, Static::Kind(SpanKind::Server)),
-        (Intrinsic::SpanId, text("00000000000000ab")),
-        (Intrinsic::TraceId, text("0000000000000000000000000000beef")),
-        (Intrinsic::RootName, text("checkout")),
-        (Intrinsic::RootService, text("frontend")),
-        (Intrinsic::NestedSetParent, Int(-1)),
-    ]);
-    span.events = vec![
-        ("exception", vec![("type", text("IO")), ("fatal", Bool(true))]),
-        ("retry", vec![("type", text("net")), ("count", Int(3))]),
-    ];
-    span.parent = BTreeMap::from([
-        ((AttributeScope::Span, "int"), Int(7)),
-        ((AttributeScope::Span, "both"), text("parent span")),
-        ((AttributeScope::Resource, "both"), text("parent resource")),
-        ((AttributeScope::Resource, "service.name"), text("gateway")),
-    ]);
-    span.links = vec![("000000000000000000000000000000cd", vec![("why", text("batch"))])];
-    span
 }
 
 fn matches(filter: &str, span: &Span) -> Result<bool, EvalError> {
-    let query = parse(filter).unwrap_or_else(|error| panic!("{filter}: {error}"));
-    SpanFilter::new(query.as_filter().unwrap()).matches(span)
+    compile(filter).matches(span)
 }
 
 #[test]
@@ -242,8 +180,8 @@ fn these_filters_match_the_known_span() {
 #[test]
 fn an_attribute_named_like_the_wildcard_hides_the_others() {
     let mut span = sample_span();
-    span.attributes.insert((AttributeScope::Resource, "*"), Static::string("star"));
-    span.events[0].1.push(("*", Static::Int(1)));
+    span.resource.insert("*".to_owned(), Static::string("star"));
+    span.events[0].attributes.insert("*".to_owned(), Static::Int(1));
     for (filter, expected) in [
         ("{ resource.* = `star` }", true),
         ("{ resource.* = `shop` }", false),
@@ -302,8 +240,7 @@ fn some_filters_cannot_be_evaluated() {
         ("{ .ints + 1 = 2 }", EvalError::ArrayArithmetic),
         ("{ -.ints = 2 }", EvalError::ArrayArithmetic),
     ] {
-        assert_eq!(matches(filter, &span), Err(error.clone()), "{filter}");
-        assert_eq!(error.kind(), clew_model::ErrorKind::Invalid);
+        assert_eq!(matches(filter, &span), Err(error), "{filter}");
     }
     assert_eq!(matches("{ .zero != 0 && .int / .zero = 1 }", &span), Ok(false));
 }
@@ -311,8 +248,8 @@ fn some_filters_cannot_be_evaluated() {
 #[test]
 fn pairs_of_events_and_links_are_bounded() {
     let mut span = sample_span();
-    span.events = vec![("e", vec![]); 2000];
-    span.links = vec![("1", vec![]); 2000];
+    span.events = vec![event("e", Attributes::new()); 2000];
+    span.links = vec![link("1", Attributes::new()); 2000];
     let together = "{ event:name = \"x\" || link.why = \"y\" }";
     assert_eq!(
         matches(together, &span),
@@ -343,14 +280,12 @@ fn constant_filters_are_folded() {
         "{ 1 + 1 = 3 || false }",
         "{ .a = 1.0 / 0 }",
     ] {
-        let query = parse(text).unwrap();
-        let filter = SpanFilter::new(query.as_filter().unwrap());
+        let filter = compile(text);
         assert!(filter.is_never(), "{text}");
         assert!(filter.prefilter().is_none(), "{text}");
     }
     for text in ["{}", "{ true }", "{ 1 < 1h }", "{ .a || 2 ^ 3 = 8 }", "{ !false }"] {
-        let query = parse(text).unwrap();
-        let filter = SpanFilter::new(query.as_filter().unwrap());
+        let filter = compile(text);
         assert!(filter.is_always(), "{text}");
         assert!(filter.prefilter().is_all(), "{text}");
     }
@@ -387,8 +322,7 @@ fn prefilters_use_what_an_index_knows() {
         ("{ span.a > 9007199254740993 }", "span.a in [9007199254740992, inf)"),
         ("{ span.a >= \"m\" }", "span.a in [\"m\", inf)"),
     ] {
-        let query = parse(text).unwrap();
-        assert_eq!(format_prefilter(&prefilter(query.as_filter().unwrap())), expected, "{text}");
+        assert_eq!(format_prefilter(&compile(text).prefilter()), expected, "{text}");
     }
 }
 

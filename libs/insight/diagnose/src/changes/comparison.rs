@@ -17,9 +17,9 @@ use clew_traceql::Static;
 use clew_traceql::conditions::equals;
 
 use super::releases::ServiceRelease;
-use super::timeline::weight_of;
 use super::versions::is_entry_kind;
-use crate::stats::{NANOS_PER_MS, Proportion, poisson_deviance};
+use crate::report::figures::uncounted;
+use crate::stats::{NANOS_PER_MS, Proportion, poisson_deviance, to_count};
 
 /// The accepted probability of each verdict if both versions are the same.
 const SIGNIFICANCE: f64 = 0.005;
@@ -109,13 +109,11 @@ pub struct RequestCounts {
 
 impl RequestStats {
     /// From the spans that succeeded and those that failed, with their weights.
-    #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "a sum of weights")]
     fn from_weighted(outcomes: [&[(SeriesStats, f64)]; 2]) -> RequestStats {
         let [successes, errors] =
             outcomes.map(|spans| spans.iter().map(|(stats, _)| stats.count).sum::<u64>());
         let [succeeded, failed] = outcomes.map(|spans| {
-            spans.iter().map(|(stats, weight)| stats.count as f64 * weight).sum::<f64>().round()
-                as u64
+            to_count(spans.iter().map(|(stats, weight)| stats.count as f64 * weight).sum())
         });
         let all = DurationDistribution::from_weighted(outcomes.into_iter().flatten());
         RequestStats {
@@ -167,7 +165,7 @@ pub fn operation_stats(
         let is_selected = *service == release.service
             && (is_entry_kind(*kind) || !release.has_entry_spans)
             && detail.dimensions.label_value(SERVICE_VERSION).as_deref() == Some(version);
-        is_selected.then(|| (name, i32::from(*status) == ERROR, weight_of(series).to_bits()))
+        is_selected.then(|| (name, i32::from(*status) == ERROR, series.multiplier().to_bits()))
     }));
     let mut sums = BTreeMap::<_, SeriesStats>::new();
     for (_, cells) in rollup.indexed().filter(|(minute, _)| minutes.contains(minute)) {
@@ -232,7 +230,6 @@ impl ReleaseComparison {
     /// Gives each operation the query for its requests in the new version. `requests` is the condition
     /// for those of all operations, which were counted in `minutes`.
     pub fn link_requests(&mut self, requests: &str, minutes: &Range<Minute>) {
-        let [start, end] = [minutes.start, minutes.end].map(|minute| u64::from(minute) * 60);
         for each in &mut self.operations {
             // A `*` stands for an ID or for itself. The route `GET /*` must not find all others.
             let name = match id_pattern(&each.operation) {
@@ -245,10 +242,7 @@ impl ReleaseComparison {
             let has_spans = each.new.requests > 0 && *each.operation != *OVERFLOW_NAME;
             each.spans = has_spans.then(|| LinkedCount {
                 count: Some(each.new.requests),
-                q: format!("{{ {requests} && {name} }}"),
-                start,
-                end,
-                ..LinkedCount::default()
+                ..uncounted(format!("{{ {requests} && {name} }}"), minutes)
             });
         }
     }

@@ -7,14 +7,13 @@ use clew_cluster_client::MetastoreClient;
 use clew_engine::{DiskCache, QueryError};
 use clew_proto::query::v1::Inspected;
 use clew_rollup::RollupOptions;
-use clew_runtime::{Clock, Deps, MemoryBudget, ServiceError};
+use clew_runtime::{Clock, Deps, MemoryBudget, ServiceError, TaskSpawner};
 
 use super::block_placer::BlockPlacer;
 use super::join_cache::JoinCache;
 use super::local_blocks::BlockExecutor;
 use crate::cache::CacheBudget;
 use crate::config::CoordinatorConfig;
-use crate::error::to_service_error;
 use crate::metrics::CoordinatorMetrics;
 use crate::partial::quarantine::{DamageReporter, DamageReports};
 use crate::routing::{ReadRouter, ShardClients};
@@ -36,6 +35,7 @@ pub(crate) struct QueryContext {
     pub(crate) caches: CacheBudget,
     pub(super) reports: DamageReports,
     pub(crate) clock: Clock,
+    tasks: TaskSpawner,
     pub(crate) reads: MemoryBudget,
     pub(crate) metrics: Arc<CoordinatorMetrics>,
 }
@@ -76,6 +76,7 @@ impl QueryContext {
             caches,
             reports,
             clock: clock.clone(),
+            tasks: deps.tasks.clone(),
             reads: deps.reads.clone(),
             metrics,
             config,
@@ -97,7 +98,7 @@ impl QueryContext {
         &self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, ServiceError> {
-        self.blocks.compute(work).await
+        Ok(self.tasks.compute(work).await.map_err(QueryError::from)?)
     }
 
     /// Runs a step, and measures its duration in nanoseconds.
@@ -111,8 +112,7 @@ impl QueryContext {
     /// Checks the limits of the whole query, towards which fetched traces count as well.
     pub(crate) fn check_cost(&self, inspected: &Inspected) -> Result<(), ServiceError> {
         let limits = &self.config.query;
-        let limit_error =
-            |what, limit| Err(to_service_error(QueryError::LimitExceeded { what, limit }));
+        let limit_error = |what, limit| Err(QueryError::LimitExceeded { what, limit }.into());
         if inspected.bytes > limits.inspected_bytes_max.0 {
             return limit_error("bytes of spans", limits.inspected_bytes_max.0);
         }

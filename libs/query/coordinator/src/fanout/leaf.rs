@@ -6,10 +6,9 @@ use clew_proto::query::v1::leaf_request::{LeafOperation, LeafSources};
 use clew_proto::query::v1::{LeafRequest, LeafResponse};
 use clew_runtime::ServiceError;
 
-use super::block_set::{decode, encode_failures};
+use super::block_set::decode;
 use super::context::QueryContext;
 use super::local_blocks::block_failures;
-use crate::error::to_service_error;
 
 impl QueryContext {
     /// Runs a leaf query on the blocks in the request.
@@ -32,7 +31,7 @@ impl QueryContext {
         let blocks = decode(&tenant, Some(blocks))?;
         let candidates = match &leaf_operation {
             LeafOperation::Fetch(request) => {
-                let ids = decode_ids(&request.trace_ids).map_err(to_service_error)?;
+                let ids = decode_ids(&request.trace_ids)?;
                 Some(self.blocks.candidate_blocks(&blocks, &ids))
             }
             _ => None,
@@ -43,8 +42,8 @@ impl QueryContext {
         if let Some(candidates) = &candidates {
             self.blocks.cache_filters(candidates);
         }
-        let LeafOutcome { response, failed } = outcome.map_err(to_service_error)?;
-        let failed = encode_failures(block_failures(failed, &blocks));
+        let LeafOutcome { response, failed } = outcome?;
+        let failed = block_failures(failed, &blocks);
         Ok(LeafResponse { leaf_result: Some(response), failed })
     }
 }

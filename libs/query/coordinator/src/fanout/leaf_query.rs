@@ -17,8 +17,6 @@ use clew_proto::query::v1::leaf_response::LeafResult;
 use clew_rollup::RollupOptions;
 use clew_runtime::ServiceError;
 
-use crate::error::to_service_error;
-
 /// A leaf query in two forms: compiled for this process, and as a message for others.
 #[async_trait]
 pub(crate) trait LeafQuery: Sync {
@@ -71,12 +69,6 @@ pub(crate) enum FetchDetail<'a> {
     /// Span trees, from which rollups are computed.
     SpanTrees(&'a RollupOptions),
 }
-
-/// Lists attribute names.
-pub(crate) struct TagNamesLeafQuery<'a>(pub(crate) &'a query::TagNamesRequest);
-
-/// Lists the values of an attribute.
-pub(crate) struct TagValuesLeafQuery<'a>(pub(crate) &'a query::TagValuesRequest);
 
 /// Lists traces that may have spans elsewhere.
 pub(crate) struct SplitIdsLeafQuery;
@@ -168,7 +160,7 @@ impl LeafQuery for FetchLeafQuery<'_> {
 }
 
 #[async_trait]
-impl LeafQuery for TagNamesLeafQuery<'_> {
+impl LeafQuery for query::TagNamesRequest {
     type Response = query::TagNamesResponse;
 
     fn inspected(response: &query::TagNamesResponse) -> Option<&query::Inspected> {
@@ -176,7 +168,7 @@ impl LeafQuery for TagNamesLeafQuery<'_> {
     }
 
     fn message(&self) -> Message {
-        Message::TagNames(self.0.clone())
+        Message::TagNames(self.clone())
     }
 
     fn decode_response(&self, answer: LeafResult) -> Result<Option<Self::Response>, QueryError> {
@@ -188,12 +180,12 @@ impl LeafQuery for TagNamesLeafQuery<'_> {
         engine: &QueryEngine,
         sources: &[Arc<dyn SpanSource>],
     ) -> Result<LeafOutcome<Self::Response>, QueryError> {
-        engine.tag_names(sources, self.0).await
+        engine.tag_names(sources, self).await
     }
 }
 
 #[async_trait]
-impl LeafQuery for TagValuesLeafQuery<'_> {
+impl LeafQuery for query::TagValuesRequest {
     type Response = query::TagValuesResponse;
 
     fn inspected(response: &query::TagValuesResponse) -> Option<&query::Inspected> {
@@ -201,7 +193,7 @@ impl LeafQuery for TagValuesLeafQuery<'_> {
     }
 
     fn message(&self) -> Message {
-        Message::TagValues(self.0.clone())
+        Message::TagValues(self.clone())
     }
 
     fn decode_response(&self, answer: LeafResult) -> Result<Option<Self::Response>, QueryError> {
@@ -213,7 +205,7 @@ impl LeafQuery for TagValuesLeafQuery<'_> {
         engine: &QueryEngine,
         sources: &[Arc<dyn SpanSource>],
     ) -> Result<LeafOutcome<Self::Response>, QueryError> {
-        engine.tag_values(sources, self.0).await
+        engine.tag_values(sources, self).await
     }
 }
 
@@ -327,7 +319,7 @@ pub(crate) fn decode_leaf_response<Q: LeafQuery>(
             answer.flatten().ok_or_else(|| unreadable("it does not match the request".to_owned()))
         }
         // The sum of all responses exceeds a limit.
-        Err(error) if error.fails_whole_query() => Err(to_service_error(error)),
+        Err(error) if error.fails_whole_query() => Err(error.into()),
         Err(error) => Err(unreadable(error.to_string())),
     }
 }

@@ -12,6 +12,7 @@ use clew_traceql::plan::{AttributeScope, Intrinsic, ScopedField};
 use clew_traceql::value::Static;
 use hashbrown::HashSet;
 
+use super::row_values::invalid_term_error;
 use super::source::{IndexSource, RecordKind};
 use crate::error::BlockError;
 use crate::rowset::bitmap::RowBitmap;
@@ -130,7 +131,6 @@ pub(crate) fn visit_tag_values(
     within: Option<&RowSet>,
     sink: &mut TagValueSink<'_>,
 ) -> Result<TagValuesEnd, BlockError> {
-    let scope_at = |ordinal| ScopeView::parse(source.record_message(RecordKind::Scope, ordinal));
     let key = match field {
         ScopedField::Attribute(
             scope @ (AttributeScope::Resource | AttributeScope::Instrumentation),
@@ -157,23 +157,18 @@ pub(crate) fn visit_tag_values(
         ScopedField::Intrinsic(Intrinsic::Kind) => Some(intrinsic::KIND),
         ScopedField::Intrinsic(Intrinsic::StatusMessage) => Some(intrinsic::STATUS_MESSAGE),
         ScopedField::Intrinsic(Intrinsic::EventName) => Some(intrinsic::EVENT_NAME),
-        ScopedField::Intrinsic(Intrinsic::InstrumentationName) => {
+        ScopedField::Intrinsic(
+            Intrinsic::InstrumentationName | Intrinsic::InstrumentationVersion,
+        ) => {
+            let is_name = *field == ScopedField::Intrinsic(Intrinsic::InstrumentationName);
             return record_values(source, RecordKind::Scope, within, sink, &|ordinal, put| {
-                put(code::STRING, scope_at(ordinal)?.name.as_bytes());
+                let scope = ScopeView::parse(source.record_message(RecordKind::Scope, ordinal))?;
+                put(code::STRING, if is_name { scope.name } else { scope.version }.as_bytes());
                 Ok(())
             });
         }
-        ScopedField::Intrinsic(Intrinsic::InstrumentationVersion) => {
-            return record_values(source, RecordKind::Scope, within, sink, &|ordinal, put| {
-                put(code::STRING, scope_at(ordinal)?.version.as_bytes());
-                Ok(())
-            });
-        }
-        ScopedField::Intrinsic(Intrinsic::RootName) => {
-            return visit_root_values(source, within, sink, |(name, _)| name);
-        }
-        ScopedField::Intrinsic(Intrinsic::RootService) => {
-            return visit_root_values(source, within, sink, |(_, service)| service);
+        ScopedField::Intrinsic(field @ (Intrinsic::RootName | Intrinsic::RootService)) => {
+            return visit_root_values(source, *field, within, sink);
         }
         ScopedField::Intrinsic(_) => None,
     };
@@ -199,9 +194,7 @@ fn visit_term_values(
         let mut rows = RowSet::new();
         let count = if within.is_some() || decoded == Some(DecodedTerm::Long) {
             source.add_rows(&term.address, &mut rows)?;
-            if let Some(within) = within {
-                rows.intersect(within);
-            }
+            rows = rows.restricted_to(within);
             rows.len()
         } else {
             source.count_rows(&term.address)
@@ -220,16 +213,12 @@ fn visit_term_values(
                 Ok(ControlFlow::Continue(()))
             }
             Some(DecodedTerm::Incomparable) => Ok(ControlFlow::Continue(())),
-            None => Err(BlockError::corrupt("index", "a term is not a value")),
+            None => Err(invalid_term_error()),
         }
     })?;
     if !end.stopped {
         visit_rare_numbers(source, key, within, sink, &mut end)?;
-        let mut rows = source.rare_text_rows(key)?;
-        if let Some(within) = within {
-            rows.intersect(within);
-        }
-        end.long_values.union_with(&rows);
+        end.long_values.union_with(&source.rare_text_rows(key)?.restricted_to(within));
     }
     Ok(end)
 }
@@ -297,10 +286,7 @@ fn record_values(
             *found.entry((term_code, value.to_vec())).or_default() += count;
         });
         if long {
-            let mut rows = source.record_rows(kind, ordinal)?;
-            if let Some(within) = within {
-                rows.intersect(within);
-            }
+            let rows = source.record_rows(kind, ordinal)?.restricted_to(within);
             rows.first_at_or_after(0).into_iter().for_each(|row| end.long_values.insert(row));
         }
     }
@@ -317,28 +303,24 @@ fn record_values(
 
 fn visit_root_values(
     source: &impl IndexSource,
+    field: Intrinsic,
     within: Option<&RowSet>,
     sink: &mut TagValueSink<'_>,
-    pick: impl for<'a> Fn((&'a str, &'a str)) -> &'a str,
 ) -> Result<TagValuesEnd, BlockError> {
     let mut found: BTreeMap<String, u64> = BTreeMap::new();
     source.visit_traces(&mut |trace, info| {
-        if let Some(root) = info.root {
+        if let Some(root) = info.root_field(field) {
             let mut rows = RowSet::new();
             source.add_trace_rows(trace, &mut rows);
-            if let Some(within) = within {
-                rows.intersect(within);
-            }
+            rows = rows.restricted_to(within);
             if !rows.is_empty() {
-                *found.entry(pick(root).to_owned()).or_default() += rows.len();
+                *found.entry(root.to_owned()).or_default() += rows.len();
             }
         }
         ControlFlow::Continue(())
     })?;
-    for (value, rows) in found {
-        if sink(IndexedTagValue { value: Static::String(value.into()), rows }).is_break() {
-            return Ok(TagValuesEnd { stopped: true, ..TagValuesEnd::default() });
-        }
-    }
-    Ok(TagValuesEnd::default())
+    let mut values = found
+        .into_iter()
+        .map(|(text, rows)| IndexedTagValue { value: Static::String(text.into()), rows });
+    Ok(TagValuesEnd { stopped: values.try_for_each(sink).is_break(), ..TagValuesEnd::default() })
 }

@@ -5,9 +5,8 @@ use std::mem::discriminant;
 
 use clew_model::{TenantId, inject_bug};
 
-use super::members::limit_error;
 use super::{CatalogState, ObjectLiveness};
-use crate::changes::ChangeKind;
+use crate::changes::{ChangeKind, EvidenceChange};
 use crate::deletion::{Deletion, DeletionScope};
 use crate::evidence::{
     BeginEvidence, CommitEvidence, DropEvidence, EvidenceIndex, EvidenceKey, EvidenceObject,
@@ -74,11 +73,11 @@ impl CatalogState {
 
     fn check_room_for_evidence(&self, key: &EvidenceKey) -> Result<(), CommandError> {
         if self.evidence.objects().count() + self.pending_evidence.len() >= OBJECTS_MAX {
-            return Err(limit_error("objects of evidence", OBJECTS_MAX as u64));
+            return Err(CommandError::full("objects of evidence", OBJECTS_MAX));
         }
         if self.pending_evidence_of(&key.tenant).count() >= TENANT_PENDING_MAX {
             let what = "objects of a tenant's evidence that wait to be deleted";
-            return Err(limit_error(what, TENANT_PENDING_MAX as u64));
+            return Err(CommandError::full(what, TENANT_PENDING_MAX));
         }
         let own = self.evidence.tenant(&key.tenant);
         let uploads = self.pending_evidence_of(&key.tenant).filter(|(_, state)| !state.is_dead);
@@ -128,7 +127,7 @@ impl CatalogState {
         }
         self.pending_evidence.remove(&object.key);
         self.evidence.insert(object.clone());
-        self.record_change(ChangeKind::EvidenceAdded(object));
+        self.record_change(ChangeKind::Evidence(EvidenceChange::Added(object)));
     }
 
     fn mark_evidence_dead(&mut self, key: EvidenceKey) {
@@ -136,7 +135,7 @@ impl CatalogState {
             self.evidence.remove(&key);
             // Without a new backup, a restore would bring the pin back.
             self.record_settings_change(key.subject.is_pin());
-            self.record_change(ChangeKind::EvidenceRemoved(key.clone()));
+            self.record_change(ChangeKind::Evidence(EvidenceChange::Removed(key.clone())));
         }
         let dead = PendingEvidence { is_uploading: false, is_dead: true, at: self.now };
         self.pending_evidence.insert(key, dead);

@@ -9,28 +9,15 @@ use clew_model::{TenantId, TraceId, UnixNanos};
 use clew_test_features::sampled_cases;
 use proptest::prelude::*;
 
-const TENANTS: [&str; 3] = ["anvil", "bellows", "crucible"];
-const SECOND: u64 = 1_000_000_000;
+use crate::fixtures::*;
 
-fn tenant(at: usize) -> TenantId {
-    TenantId::parse(TENANTS[at % TENANTS.len()]).unwrap()
-}
+const SECOND: u64 = 1_000_000_000;
 
 fn options() -> CompactionOptions {
     CompactionOptions {
-        fan_in: 3,
-        input_bytes_max: 10_000,
-        levels: 2,
-        window: Duration::from_secs(60),
-        settle: Duration::from_secs(5),
-        own_object_bytes: 5_000,
-        retention: Retention { age: Some(Duration::from_secs(400)), bytes: None },
-        rollups: None,
-        sampling: SamplingAges::default(),
-        lease: Duration::from_secs(30),
         deletion_delay: Duration::from_secs(10),
         grace: Duration::from_secs(20),
-        horizon: Duration::from_secs(60),
+        ..expire_after(Duration::from_secs(400))
     }
 }
 
@@ -51,45 +38,10 @@ struct CompactionModel {
     called_dead: BTreeSet<ObjectKey>,
 }
 
-fn catalog_with_open_logs() -> CatalogState {
-    let mut state = CatalogState::new();
-    let node = NodeId::parse("node-0").unwrap();
-    let commands = [
-        CatalogCommand::CreateCluster(CreateCluster {
-            cluster: ClusterId([0; 16]),
-            shard_count: 2,
-        }),
-        CatalogCommand::RegisterNode(RegisterNode {
-            node: node.clone(),
-            addr: "127.0.0.1:9095".to_owned(),
-            zone: String::new(),
-            capacity: 1,
-            roles: RoleSet::ALL,
-            features: FeatureRange::default(),
-        }),
-        CatalogCommand::IssueReplicaId(IssueReplicaId { disk: DiskId([0; 16]), node, holds: None }),
-        open(0),
-        open(1),
-    ];
-    for (command, index) in commands.iter().zip(1..) {
-        state.apply(index, &command.encode(UnixNanos(index)));
-    }
-    state
-}
-
-fn open(shard: u32) -> CatalogCommand {
-    CatalogCommand::OpenShardLog(OpenShardLog {
-        shard: ShardId(shard),
-        replicas: vec![ReplicaId(1)],
-        replaces: None,
-        request: RequestId([u8::try_from(shard).unwrap() + 1; 16]),
-    })
-}
-
 impl CompactionModel {
     fn new() -> CompactionModel {
         CompactionModel {
-            state: catalog_with_open_logs(),
+            state: catalog_with_open_logs(2),
             time: 1_000 * SECOND,
             spans_at: None,
             flushes: 0,
@@ -134,48 +86,39 @@ impl CompactionModel {
         parts: &BTreeSet<TenantFlush>,
     ) -> ObjectMeta {
         let owner: BTreeSet<&TenantId> = parts.iter().map(|(_, tenant)| tenant).collect();
+        let (min_time, max_time) =
+            self.spans_at.map_or((self.time - SECOND, self.time), |at| (at, at));
         let block = |(at, tenant): (u64, &TenantId)| TenantBlock {
-            tenant: tenant.clone(),
             offset: at * 100,
-            length: 100,
-            tail_length: 10,
-            min_time: UnixNanos(self.spans_at.unwrap_or(self.time - SECOND)),
-            max_time: UnixNanos(self.spans_at.unwrap_or(self.time)),
             spans: parts.iter().filter(|(_, other)| other == tenant).count() as u64,
-            traces: 1,
-            splits: 0,
-            ids: None,
-            logs: None,
+            ..block(tenant.clone(), min_time, max_time)
         };
-        let tenants: Vec<TenantBlock> = (0..).zip(owner).map(block).collect();
-        ObjectMeta {
-            key,
-            size: 100 * tenants.len().max(1) as u64,
-            from,
-            through: LogPosition { term: 1, leader: 1, index: from + 1 },
-            level,
-            created_at: UnixNanos(0),
-            data_at: UnixNanos(0),
-            revision: 0,
-            tenants,
+        ObjectMeta { level, ..object(key, from, (0..).zip(owner).map(block).collect()) }
+    }
+
+    /// Begins a job that has to be accepted.
+    fn begin_job(&mut self, plan: PlannedJob, request: u8, expires_at: UnixNanos) -> JobId {
+        match self.apply(job_begin(plan, request, expires_at)) {
+            JobOutcome::Begun { job } => job,
+            other => panic!("the job does not begin: {other:?}"),
         }
     }
 
+    fn after(&self, seconds: u64) -> UnixNanos {
+        UnixNanos(self.time + seconds * SECOND)
+    }
+
+    /// What a compactor is sent.
+    fn spec(&self, job: JobId, options: &CompactionOptions, at: UnixNanos) -> JobSpec {
+        let spec = self.state.job_spec(job, options, at).unwrap();
+        assert_eq!(JobSpec::decode(&spec.encode()).unwrap(), spec);
+        spec
+    }
+
     fn begin(&mut self, request: u8) {
-        let now = UnixNanos(self.time);
-        let Some(PlannedJob { inputs, level }) = self.state.plan_job(&options(), now) else {
-            return;
-        };
-        let begin = BeginJob {
-            inputs,
-            level,
-            worker: "w".to_owned(),
-            request: RequestId([request; 16]),
-            expires_at: UnixNanos(self.time + 30 * SECOND),
-        };
-        if let JobOutcome::Begun { job } = self.apply(begin) {
-            let spec = self.state.job_spec(job, &options(), now).unwrap();
-            assert_eq!(JobSpec::decode(&spec.encode()).unwrap(), spec);
+        let Some(plan) = self.state.plan_job(&options(), self.after(0)) else { return };
+        if let JobOutcome::Begun { job } = self.apply(job_begin(plan, request, self.after(30))) {
+            let spec = self.spec(job, &options(), self.after(0));
             // A repeated request gives the job that runs.
             if self.jobs.iter().all(|known| known.job != job) {
                 self.jobs.push(spec);
@@ -203,14 +146,7 @@ impl CompactionModel {
             false => vec![self.object(key, 0, spec.level, &parts)],
         };
         self.contents.insert(key, parts);
-        let commit = CommitJob {
-            job: spec.job,
-            outputs,
-            kept: vec![],
-            removed: vec![],
-            sampled: Duration::ZERO,
-            orphan_check: None,
-        };
+        let commit = job_commit(spec.job, outputs);
         let live = spec.inputs.iter().all(|input| self.state.object(&input.key).is_some());
         let runs = self.state.jobs().any(|job| job.job == spec.job);
         let outcome = self.apply(commit.clone());
@@ -335,9 +271,7 @@ proptest! {
             }
             model.check();
             for (followed, scope) in [(&mut view, vec![]), (&mut own, vec![tenant(1)])] {
-                let changes = model.state.changes_since(followed.revision).unwrap();
-                let changes = decode_changes(&encode_changes(&changes)).unwrap();
-                followed.advance(model.state.revision(), &changes);
+                *followed = follow(followed, &model.state, &scope);
                 let fresh = model.state.view(&scope);
                 let blocks = |view: &CatalogView| -> Vec<_> {
                     view.tenants()
@@ -388,25 +322,16 @@ fn a_day_ends_up_in_few_objects() {
 
 #[test]
 fn merges_wait_for_a_checkpoint_but_not_for_ever() {
-    let model = model_with_flushes(9);
     let plans_after = |lease_seconds: u64, progress: u64, seconds: u64| {
-        let (catalog, now) =
-            (MemoryCatalog::with_state(model.state.clone()), UnixNanos(model.time));
-        catalog.propose(RaiseFeatureLevel { to: FeatureLevel::OLDEST }, now).unwrap();
-        let (name, node) =
-            (Lease::ROLLUP_CHECKPOINTS.to_owned(), NodeId::parse("querier").unwrap());
-        catalog
-            .propose(
-                AcquireLease { name, node, time: Duration::from_secs(lease_seconds), progress },
-                now,
-            )
-            .unwrap();
-        catalog
-            .read(|state| state.plan_job(&options(), UnixNanos(now.0 + seconds * SECOND)))
-            .is_some()
+        let mut model = model_with_flushes(9);
+        model.apply(RaiseFeatureLevel { to: FeatureLevel::OLDEST });
+        let name = Lease::ROLLUP_CHECKPOINTS.to_owned();
+        let (node, time) = (NodeId::parse("querier").unwrap(), Duration::from_secs(lease_seconds));
+        model.apply(AcquireLease { name, node, time, progress });
+        model.state.plan_job(&options(), model.after(seconds)).is_some()
     };
     assert!(!plans_after(30, 0, 29) && plans_after(30, 0, 31));
-    assert!(plans_after(30, model.state.revision(), 0));
+    assert!(plans_after(30, model_with_flushes(9).state.revision(), 0));
     assert!(!plans_after(3_600, 0, 280) && plans_after(3_600, 0, 300));
 }
 
@@ -460,15 +385,7 @@ fn a_job_whose_lease_ended_is_fenced_off() {
     model.begin(2);
     assert_eq!(model.jobs.len(), 2);
     assert_ne!(model.jobs[1].job, first.job);
-    let late = CommitJob {
-        job: first.job,
-        outputs: vec![],
-        kept: vec![],
-        removed: vec![],
-        sampled: Duration::ZERO,
-        orphan_check: None,
-    };
-    assert_eq!(model.apply(late), JobOutcome::Superseded);
+    assert_eq!(model.apply(job_commit(first.job, vec![])), JobOutcome::Superseded);
     let orphan = ObjectKey::compacted(first.shard, first.job, 7);
     assert_eq!(model.state.liveness(&orphan), ObjectLiveness::Dead);
     let awaited = ObjectKey::compacted(first.shard, model.jobs[1].job, 7);
@@ -515,14 +432,7 @@ fn an_object_that_keeps_failing_is_parked() {
 fn deleted_traces_are_gone_at_once_and_later_from_the_bucket() {
     let mut model = model_with_flushes(3);
     let (a, b) = (TraceId([1; 16]), TraceId([2; 16]));
-    let delete = DeleteTraces {
-        tenant: tenant(0),
-        ids: vec![b, a, b],
-        query: "{ }".to_owned(),
-        request: RequestId([9; 16]),
-        keeps_texts: false,
-        spared_texts: Vec::new(),
-    };
+    let delete = DeleteTraces { ids: vec![b, a, b], query: "{ }".to_owned(), ..trace_deletion(9) };
     let DeletionOutcome::Accepted { deletion } = model.apply(delete.clone());
     assert_eq!(model.apply(delete), DeletionOutcome::Accepted { deletion });
     let view = model.state.view(&[tenant(0)]);
@@ -549,14 +459,7 @@ fn deleted_traces_are_gone_at_once_and_later_from_the_bucket() {
         vec![object]
     };
     let removed = vec![DeletionCounts { deletion, traces: 2, spans: 5 }];
-    let commit = CommitJob {
-        job: spec.job,
-        outputs,
-        kept: vec![kept],
-        removed,
-        sampled: Duration::ZERO,
-        orphan_check: None,
-    };
+    let commit = CommitJob { kept: vec![kept], removed, ..job_commit(spec.job, outputs) };
     assert_eq!(model.apply(commit), JobOutcome::Committed);
     model.check();
     let record = |model: &CompactionModel| model.state.deletions().next().unwrap().clone();
@@ -623,39 +526,23 @@ fn rollups_replace_expired_spans() {
     let mut model = model_with_flushes(2);
     model.time += 500 * SECOND;
     let drops = |model: &CompactionModel, after: u64| {
-        let drops = model.state.plan_drops(&options, UnixNanos(model.time + after * SECOND));
+        let drops = model.state.plan_drops(&options, model.after(after));
         drops.map_or(0, |drops| drops.objects.len())
     };
     model.apply(RaiseFeatureLevel { to: FeatureLevel::ROLLUP_RETENTION });
     assert_eq!(drops(&model, 0), 0, "a job comes first");
     assert_eq!(drops(&model, 3_700), 0, "however late it comes");
-    let PlannedJob { inputs, level } =
-        model.state.plan_job(&options, UnixNanos(model.time)).unwrap();
-    assert_eq!((inputs.len(), level), (2, ROLLUP_LEVEL));
-    let begin = BeginJob {
-        inputs,
-        level,
-        worker: "w".to_owned(),
-        request: RequestId([1; 16]),
-        expires_at: UnixNanos(model.time + 30 * SECOND),
-    };
-    let JobOutcome::Begun { job } = model.apply(begin) else { panic!("the job does not begin") };
+    let plan = model.state.plan_job(&options, UnixNanos(model.time)).unwrap();
+    assert_eq!((plan.inputs.len(), plan.level), (2, ROLLUP_LEVEL));
+    let job = model.begin_job(plan, 1, model.after(30));
     let key = ObjectKey::compacted(ShardId(0), job, 1);
     let parts: BTreeSet<TenantFlush> = (0..2).map(|at| (1, tenant(at))).collect();
-    let mut object = model.object(key, 0, level, &parts);
+    let mut object = model.object(key, 0, ROLLUP_LEVEL, &parts);
     object.tenants.iter_mut().for_each(|block| (block.spans, block.traces) = (0, 0));
-    let commit = CommitJob {
-        job,
-        outputs: vec![object],
-        kept: vec![],
-        removed: vec![],
-        sampled: Duration::ZERO,
-        orphan_check: None,
-    };
-    assert_eq!(model.apply(commit), JobOutcome::Committed);
+    assert_eq!(model.apply(job_commit(job, vec![object])), JobOutcome::Committed);
     let live: Vec<ObjectKey> = model.state.objects().map(|object| object.key).collect();
     assert_eq!(live, [key]);
-    assert_eq!(model.state.plan_job(&options, UnixNanos(model.time + 5_000 * SECOND)), None);
+    assert_eq!(model.state.plan_job(&options, model.after(5_000)), None);
     assert_eq!((drops(&model, 5_000), drops(&model, 9_000)), (0, 1));
 }
 
@@ -672,8 +559,7 @@ fn merged_objects_are_sampled_once_for_each_age() {
     model.commit(0);
     let [merged] = &model.state.objects().cloned().collect::<Vec<_>>()[..] else { panic!() };
     let plan = |model: &CompactionModel, after: u64| {
-        let now = UnixNanos(model.time + 3_600 * SECOND * after);
-        model.state.plan_job(&options, now).map(|plan| plan.inputs)
+        model.state.plan_job(&options, model.after(3_600 * after)).map(|plan| plan.inputs)
     };
     model.apply(RaiseFeatureLevel { to: FeatureLevel::AGE_SAMPLING });
     assert_eq!((plan(&model, 1), plan(&model, 3)), (None, Some(vec![merged.key])));
@@ -681,48 +567,27 @@ fn merged_objects_are_sampled_once_for_each_age() {
     model.flush(0, 7);
     model.flush(1, 7);
     let later = model.state.objects().find(|o| o.level == 0 && o.shard().0 == 0).unwrap().key;
-    let (at, request) = (UnixNanos(model.time + 10 * 3_600 * SECOND), RequestId([7; 16]));
-    let (inputs, expires_at, worker) = (vec![merged.key], at, "w".to_owned());
-    let begin = BeginJob { inputs, level: 1, worker, request, expires_at };
-    let JobOutcome::Begun { job } = model.apply(begin) else { panic!("the job does not begin") };
-    let spec = model.state.job_spec(job, &options, at).unwrap();
-    assert_eq!(JobSpec::decode(&spec.encode()).unwrap(), spec);
+    let at = model.after(10 * 3_600);
+    let job = model.begin_job(PlannedJob { inputs: vec![merged.key], level: 1 }, 7, at);
+    let spec = model.spec(job, &options, at);
     assert!(spec.age > hours(9) && spec.age < hours(11), "{:?}", spec.age);
     let around: Vec<ObjectKey> = spec.around.iter().flatten().map(|object| object.key).collect();
     assert!(around.len() == 2 && around.contains(&later), "{around:?}");
     let kept = vec![merged.key];
-    let commit = CommitJob {
-        job,
-        outputs: vec![],
-        kept,
-        removed: vec![],
-        sampled: spec.age,
-        orphan_check: None,
-    };
+    let commit = CommitJob { kept, sampled: spec.age, ..job_commit(job, vec![]) };
     assert_eq!(model.apply(commit), JobOutcome::Committed);
     // Flushes that are alone in their time windows will not be merged any more.
     for number in 8..10 {
         let kept = plan(&model, 11).unwrap();
         assert!(matches!(kept[..], [ObjectKey::Flush(_)]), "{kept:?}");
-        let (inputs, worker, request) = (kept.clone(), "w".to_owned(), RequestId([number; 16]));
-        let begin = BeginJob { inputs, level: 1, worker, request, expires_at };
-        let JobOutcome::Begun { job } = model.apply(begin) else { panic!("it does not begin") };
-        let commit = CommitJob {
-            job,
-            outputs: vec![],
-            kept,
-            removed: vec![],
-            sampled: hours(11),
-            orphan_check: None,
-        };
+        let job = model.begin_job(PlannedJob { inputs: kept.clone(), level: 1 }, number, at);
+        let commit = CommitJob { kept, sampled: hours(11), ..job_commit(job, vec![]) };
         assert_eq!(model.apply(commit), JobOutcome::Committed);
     }
     assert_eq!((plan(&model, 11), plan(&model, 80).is_some()), (None, true));
     // New rules also apply to older traces.
     let sampling = TenantSampling { ages: vec![hours(3)], ..TenantSampling::default() };
-    let set =
-        |sampling| SetSampling { tenant: tenant(0), sampling: Some(sampling), replaces: None };
-    model.apply(set(sampling));
+    model.apply(SetSampling { tenant: tenant(0), sampling: Some(sampling), replaces: None });
     assert!(plan(&model, 11).is_some());
 }
 
@@ -741,13 +606,9 @@ fn a_sampling_job_knows_which_other_objects_follow_its_decisions() {
     }
     let keys: Vec<ObjectKey> = model.state.objects().map(|object| object.key).collect();
     let begin = |model: &mut CompactionModel, at: u8| {
-        let (inputs, request) = (vec![keys[usize::from(at)]], RequestId([at + 7; 16]));
-        let (worker, expires_at) = ("w".to_owned(), UnixNanos(model.time + 30 * SECOND));
-        let begin = BeginJob { inputs, level: 1, worker, request, expires_at };
-        let JobOutcome::Begun { job } = model.apply(begin) else { panic!("it does not begin") };
-        let spec = model.state.job_spec(job, &options, UnixNanos(model.time)).unwrap();
-        assert_eq!(JobSpec::decode(&spec.encode()).unwrap(), spec);
-        spec
+        let plan = PlannedJob { inputs: vec![keys[usize::from(at)]], level: 1 };
+        let job = model.begin_job(plan, at + 7, model.after(30));
+        model.spec(job, &options, model.after(0))
     };
     let first = begin(&mut model, 1);
     assert_eq!(first.tenants[0].pending.as_deref(), Some(&keys[2..]));
@@ -755,14 +616,7 @@ fn a_sampling_job_knows_which_other_objects_follow_its_decisions() {
     assert_eq!(model.state.plan_job(&options, UnixNanos(model.time)), None, "one job at a time");
     assert_eq!(begin(&mut model, 2).contended, [keys[1]]);
     let (job, kept) = (first.job, vec![keys[1]]);
-    model.apply(CommitJob {
-        job,
-        outputs: vec![],
-        kept,
-        removed: vec![],
-        sampled: first.age,
-        orphan_check: None,
-    });
+    model.apply(CommitJob { kept, sampled: first.age, ..job_commit(job, vec![]) });
     model.flush(0, 1);
     let last = begin(&mut model, 3);
     let pending = last.tenants[0].pending.clone().unwrap();
