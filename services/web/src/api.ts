@@ -2,7 +2,7 @@
 
 import { adminToken, askForToken, wantsAdminToken } from './admin-token.ts';
 import { maxAge, requireFreshResults } from './freshness.ts';
-import type { MatchedTrace, MetricsRangeResponse, SearchResponse } from './generated/api.ts';
+import type { MatchedTrace, SearchResponse } from './generated/api.ts';
 import { tenant } from './route.ts';
 import { scopeQuery } from './scope.ts';
 import type { Span } from './time.ts';
@@ -34,6 +34,10 @@ export class Refusal extends Error {
     return found ? { line: Number(found[1]), column: Number(found[2]) } : undefined;
   }
 }
+
+/** Whether an error is an answer with this status. */
+export const hasStatus = (error: unknown, status: number) =>
+  error instanceof Refusal && error.status === status;
 
 /** The address of a route of the API, below whatever path the page is at. */
 export function address(path: string, parameters: Parameters = {}): string {
@@ -202,6 +206,10 @@ export interface KeyValue {
   value?: AnyValue;
 }
 
+/** The value of an attribute, or of a label of a series. */
+export const attribute = (pairs: KeyValue[] | undefined, key: string) =>
+  pairs?.find(pair => pair.key === key)?.value;
+
 /** A value as text. */
 export function textOf(value: AnyValue | undefined): string {
   if (!value) return '';
@@ -215,14 +223,3 @@ export function textOf(value: AnyValue | undefined): string {
 
 /** What an answer misses, said by the server. */
 export type Incomplete = Pick<SearchResponse, 'status' | 'message'>;
-
-/** Series of a TraceQL metrics query over a range. */
-export function metrics(
-  query: string,
-  range: Span,
-  step: number | undefined,
-  signal?: AbortSignal,
-): Promise<MetricsRangeResponse> {
-  const parameters = { q: query, ...scopeQuery(), ...seconds(range), step, exemplars: 0, max_age: maxAge() };
-  return json('api/metrics/query_range', parameters, { signal });
-}

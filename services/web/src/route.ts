@@ -4,7 +4,7 @@ import { computed, signal } from '@preact/signals';
 import type { LinkedCount, ScopeLabels } from './generated/api.ts';
 import { moment } from './moment.ts';
 import { lastRange, ownTenant, zone } from './settings.ts';
-import type { Span, Written } from './time.ts';
+import { fixedRange, type Span, type Written } from './time.ts';
 
 export interface Place {
   /** `search`, `trace`, …; empty for the first page. */
@@ -116,7 +116,7 @@ export function figureHref(figure: LinkedCount, view?: Query): string {
 }
 
 export function linkRange({ start, end }: LinkedCount): Written {
-  return { from: new Date(start * 1e3).toISOString(), to: new Date(end * 1e3).toISOString() };
+  return fixedRange({ from: start * 1e3, to: end * 1e3 });
 }
 
 /** The figure of a response that only gives the filter `q`. It was counted in the chosen scope. */
@@ -135,6 +135,11 @@ export function serviceHref(name: string, labels?: ScopeLabels, kind?: string): 
     environment: labels && kept(environment.value, labels.environment),
     namespace: kind ? undefined : kept(namespace.value, labels?.namespace),
   });
+}
+
+/** A parameter that is a whole number from 1 to `most`. */
+export function countParameter(name: string, standard: number, most: number): number {
+  return Math.min(most, Math.max(1, Math.floor(Number(place.value.query.get(name))) || standard));
 }
 
 function navigate(hash: string): void {

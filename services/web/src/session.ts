@@ -4,7 +4,7 @@ import { json } from './api.ts';
 import type { SessionResponse } from './generated/api.ts';
 import { logsPattern } from './settings.ts';
 
-/** Undefined until it is loaded, and if the server is of an older release. Pages work without it. */
+/** Undefined until it is loaded, and if that has failed. Pages work without it. */
 export const session = signal<SessionResponse | undefined>(undefined);
 
 export async function loadSession(): Promise<void> {

@@ -12,6 +12,11 @@ export interface Span {
   to: number;
 }
 
+/** A range as a link writes it if it does not move with the clock. */
+export function fixedRange({ from, to }: Span): Written {
+  return { from: new Date(from).toISOString(), to: new Date(to).toISOString() };
+}
+
 const RELATIVE = /^now-(\d+)([smhdw])$/;
 const WORDS: Record<string, string> = { s: 'second', m: 'minute', h: 'hour', d: 'day', w: 'week' };
 

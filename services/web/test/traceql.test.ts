@@ -1,9 +1,10 @@
 import './browser.ts';
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { fieldName, ranked } from '../src/traceql/complete.ts';
+import { ranked } from '../src/traceql/complete.ts';
 import { conditionsOf, labelCondition, narrow, withoutCondition } from '../src/traceql/conditions.ts';
 import { contextAt } from '../src/traceql/context.ts';
+import { fieldName } from '../src/traceql/keys.ts';
 import { metricsCalls, unitOf, withGrouping } from '../src/traceql/metrics.ts';
 import { offsetOf, tokens } from '../src/traceql/tokens.ts';
 

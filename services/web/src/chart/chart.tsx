@@ -4,12 +4,12 @@ import type { ComponentChildren } from 'preact';
 import { useEffect, useMemo, useRef } from 'preact/hooks';
 import { setRange } from '../route.ts';
 import { dark, zone } from '../settings.ts';
-import { partsOf } from '../time.ts';
+import { fixedRange, partsOf } from '../time.ts';
 import { axisLabel } from './axis.ts';
 import { isLogarithmic, offset } from './options.tsx';
 import { type Annotations, MARKER_ROW_HEIGHT, MARKER_ROWS, Overlay } from './overlay.tsx';
 import type { Cursor, Layout, Line } from './plot.ts';
-import { useWidth } from './width.ts';
+import { useSize } from './size.ts';
 
 export type { Baseline, Exemplar, Marker, Period } from './overlay.tsx';
 export type { Line } from './plot.ts';
@@ -55,7 +55,7 @@ export function Chart(props: Props) {
     [current],
   );
   const compared = lines.slice(current.length);
-  const [holder, width] = useWidth();
+  const [holder, { width }] = useSize();
   const canvas = useRef<HTMLDivElement>(null);
   const layout = useSignal<Layout | undefined>(undefined);
   const cursor = useSignal<Cursor | undefined>(undefined);
@@ -79,8 +79,7 @@ export function Chart(props: Props) {
           onCursor: moved => {
             cursor.value = moved;
           },
-          onSelect: (from, to) =>
-            setRange({ from: new Date(from * 1e3).toISOString(), to: new Date(to * 1e3).toISOString() }),
+          onSelect: (from, to) => setRange(fixedRange({ from: from * 1e3, to: to * 1e3 })),
         });
       },
       () => {

@@ -3,6 +3,7 @@ import { computed } from '@preact/signals';
 import { useMemo } from 'preact/hooks';
 import { type Loaded, useLoad } from '../load.ts';
 import { change, place } from '../route.ts';
+import { Button } from '../shell/components.tsx';
 import type { Span } from '../time.ts';
 
 const OFFSETS = [
@@ -21,27 +22,25 @@ export function ChartOptions({ compares = true }: { compares?: boolean }) {
           <span class="faint">Compare with</span>
           <span class="segmented">
             {OFFSETS.map(each => (
-              <button
-                type="button"
+              <Button
                 class="small"
                 key={each.key}
                 aria-pressed={each === offset.value}
                 onClick={() => change({ offset: each === offset.value ? undefined : each.key }, true)}
               >
                 {each.label}
-              </button>
+              </Button>
             ))}
           </span>
         </>
       )}
-      <button
-        type="button"
+      <Button
         class="small"
         aria-pressed={isLogarithmic.value}
         onClick={() => change({ scale: isLogarithmic.value ? undefined : 'log' }, true)}
       >
         Log scale
-      </button>
+      </Button>
     </div>
   );
 }

@@ -1,6 +1,5 @@
 // The cluster, for those who run it: what is wrong first, then nodes and shards.
 import { useSignal } from '@preact/signals';
-import type { ComponentChildren } from 'preact';
 import { useEffect } from 'preact/hooks';
 import { json } from '../api.ts';
 import type {
@@ -13,8 +12,9 @@ import type {
   TenantStatus,
 } from '../generated/api.ts';
 import { useLoad, useRefresh } from '../load.ts';
-import { Card, PageHeader, Skeleton } from '../shell/components.tsx';
+import { Card, Fact, PageHeader, Skeleton } from '../shell/components.tsx';
 import { Advice, Failure } from '../shell/notices.tsx';
+import { Table } from '../shell/table.tsx';
 import { bytes, countOf, duration, percent, short } from '../time.ts';
 import { When } from '../when.tsx';
 
@@ -55,48 +55,40 @@ export function ClusterPage() {
       </Card>
       <Card>
         <dl class="fact-list">
-          <dt>Metastore</dt>
-          <dd>
+          <Fact label="Metastore">
             {leader ? `led by ${leader}` : 'no leader'}, {countOf(metastore.voters.length, 'member')}
-          </dd>
+          </Fact>
           {feature.next > feature.level && feature.held_by.length > 0 && (
-            <>
-              <dt>Upgrade</dt>
-              <dd>
-                Feature level {feature.next} waits for {feature.held_by.join(', ')}
-              </dd>
-            </>
+            <Fact label="Upgrade">
+              Feature level {feature.next} waits for {feature.held_by.join(', ')}
+            </Fact>
           )}
           {status.value && (
             <>
-              <dt>This node</dt>
-              <dd>
+              <Fact label="This node">
                 {status.value.node}, Clew {status.value.version}, {status.value.roles.join(', ')}
-              </dd>
-              <dt>Bucket</dt>
-              <dd>
+              </Fact>
+              <Fact label="Bucket">
                 <code>{status.value.bucket}</code>
-              </dd>
+              </Fact>
             </>
           )}
         </dl>
       </Card>
-      <Table
-        title="Nodes"
-        heads={['Node', 'Address', 'Zone', 'Health', 'Last heard', 'Replicas', 'Disk used']}
-      >
-        {nodes.map(node => (
-          <NodeRow key={node.node} node={node} shards={shards} />
-        ))}
-      </Table>
-      <Table
-        title="Shards"
-        heads={['Shard', 'Health', 'Leader', 'Other replicas', 'Lag (entries)', 'Flushed to entry']}
-      >
-        {ordered.slice(0, SHARDS_SHOWN).map(shard => (
-          <ShardRow key={shard.shard} shard={shard} />
-        ))}
-      </Table>
+      <Card title="Nodes" flush>
+        <Table columns={['Node', 'Address', 'Zone', 'Health', 'Last heard', 'Replicas', 'Disk used']}>
+          {nodes.map(node => (
+            <NodeRow key={node.node} node={node} shards={shards} />
+          ))}
+        </Table>
+      </Card>
+      <Card title="Shards" flush>
+        <Table columns={['Shard', 'Health', 'Leader', 'Other replicas', 'Lag (entries)', 'Flushed to entry']}>
+          {ordered.slice(0, SHARDS_SHOWN).map(shard => (
+            <ShardRow key={shard.shard} shard={shard} />
+          ))}
+        </Table>
+      </Card>
       {shards.length > SHARDS_SHOWN && (
         <p class="faint">{shards.length - SHARDS_SHOWN} more are not shown.</p>
       )}
@@ -143,39 +135,24 @@ function Tenants() {
   const time = (nanos: string | null) => (nanos === null ? '–' : <When at={Number(nanos) / 1e6} />);
   return (
     <>
-      <Table title="Tenants" heads={['Tenant', 'Bytes', 'Spans', 'Blocks', 'From', 'To']}>
-        {tenants.value.slice(0, TENANTS_SHOWN).map(each => (
-          <tr key={each.tenant}>
-            <td>
-              <b>{each.tenant}</b>
-            </td>
-            <td>{bytes(each.bytes)}</td>
-            <td>{short(each.spans)}</td>
-            <td>{each.blocks}</td>
-            <td>{time(each.startUnixNano)}</td>
-            <td>{time(each.endUnixNano)}</td>
-          </tr>
-        ))}
-      </Table>
+      <Card title="Tenants" flush>
+        <Table columns={['Tenant', 'Bytes', 'Spans', 'Blocks', 'From', 'To']}>
+          {tenants.value.slice(0, TENANTS_SHOWN).map(each => (
+            <tr key={each.tenant}>
+              <td>
+                <b>{each.tenant}</b>
+              </td>
+              <td>{bytes(each.bytes)}</td>
+              <td>{short(each.spans)}</td>
+              <td>{each.blocks}</td>
+              <td>{time(each.startUnixNano)}</td>
+              <td>{time(each.endUnixNano)}</td>
+            </tr>
+          ))}
+        </Table>
+      </Card>
       {hidden > 0 && <p class="faint">{hidden} smaller ones are not shown.</p>}
     </>
-  );
-}
-
-function Table({ title, heads, children }: { title: string; heads: string[]; children: ComponentChildren }) {
-  return (
-    <Card title={title} flush>
-      <table>
-        <thead>
-          <tr>
-            {heads.map(head => (
-              <th key={head}>{head}</th>
-            ))}
-          </tr>
-        </thead>
-        <tbody>{children}</tbody>
-      </table>
-    </Card>
   );
 }
 

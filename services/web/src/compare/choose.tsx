@@ -4,6 +4,8 @@ import { newestTraces } from '../api.ts';
 import type { MatchedTrace } from '../generated/api.ts';
 import { SERVICE_VERSION } from '../generated/attributes.ts';
 import { go, NONE, span } from '../route.ts';
+import { Button } from '../shell/components.tsx';
+import { Alert } from '../shell/notices.tsx';
 import { Popover } from '../shell/popover.tsx';
 import { nameOf, serviceOf, type Trace } from '../trace/outline.ts';
 import { loadSpans, scopeOfSpan } from '../trace/whole.ts';
@@ -61,8 +63,7 @@ export function CompareWith({ trace }: { trace: Trace }) {
             else wrong.value = 'This is not a trace ID';
           }}
         >
-          <button
-            type="button"
+          <Button
             class="primary"
             onClick={() => {
               usual(trace).then(open, (error: Error) => {
@@ -71,16 +72,12 @@ export function CompareWith({ trace }: { trace: Trace }) {
             }}
           >
             With a usual one of this request
-          </button>
+          </Button>
           <label>
             Or with
             <input name="trace" placeholder="Trace ID" />
           </label>
-          {wrong.value && (
-            <p class="wrong" role="alert">
-              {wrong.value}
-            </p>
-          )}
+          <Alert class="wrong" text={wrong.value} />
         </form>
       )}
     </Popover>

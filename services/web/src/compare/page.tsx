@@ -4,8 +4,9 @@ import { useMemo } from 'preact/hooks';
 import type { ScopeLabels } from '../generated/api.ts';
 import { useLoad } from '../load.ts';
 import { go, href, place, tenant } from '../route.ts';
-import { Badge, Card, PageHeader, ServiceName, Skeleton } from '../shell/components.tsx';
+import { Badge, Button, Card, PageHeader, ServiceName, SkeletonCard } from '../shell/components.tsx';
 import { Empty, Failure, Lacking } from '../shell/notices.tsx';
+import { Table } from '../shell/table.tsx';
 import { countOf, duration } from '../time.ts';
 import { loadTrace, type Trace } from '../trace/outline.ts';
 import { CompactWaterfall, type TimeScale, useTimeScale } from '../trace/preview.tsx';
@@ -22,12 +23,7 @@ export function ComparePage() {
   const b = useLoad(`${tenant.value}|${second}`, abort => loadTrace(second, abort));
   const error = a.error ?? b.error;
   if (error) return <Failure error={error} />;
-  if (!a.value || !b.value)
-    return (
-      <Card>
-        <Skeleton lines={12} />
-      </Card>
-    );
+  if (!a.value || !b.value) return <SkeletonCard lines={12} />;
   return <Comparison loaded={[a.value, b.value]} />;
 }
 
@@ -53,9 +49,7 @@ function Comparison({ loaded }: { loaded: [Trace, Trace] }) {
         title={title}
         subtitle={`${duration(before.duration)} → ${duration(after.duration)}, both drawn on one time scale`}
       >
-        <button type="button" onClick={() => go(`compare/${after.id}/${before.id}`, { skew })}>
-          Swap
-        </button>
+        <Button onClick={() => go(`compare/${after.id}/${before.id}`, { skew })}>Swap</Button>
       </PageHeader>
       <SkewNotice traces={loaded} />
       <div class="card-grid">
@@ -107,37 +101,35 @@ function Changes({
   const shown = all.value ? changes.slice(0, 2_000) : telling.slice(0, SHOWN_MAX);
   const most = Math.max(1, Math.abs(changes[0]?.longer ?? 0));
   const showAll = !all.value && changes.length > shown.length && (
-    <button type="button" class="small" onClick={() => (all.value = true)}>
+    <Button class="small" onClick={() => (all.value = true)}>
       Show all {countOf(changes.length, 'operation')}
-    </button>
+    </Button>
   );
   return (
     <Card title="What changed" hint="by how long the trace waited for each operation" actions={showAll} flush>
       {shown.length === 0 ? (
         <Empty title="No notable difference">Both traces do the same, and take about as long for it.</Empty>
       ) : (
-        <table class="changes">
-          <thead>
-            <tr>
-              <th>Operation</th>
-              <th class="number wide">Critical path</th>
-              <th class="number">Difference</th>
-              <th class="wide" />
-              <th class="number">Spans</th>
-              <th class="number">Errors</th>
-            </tr>
-          </thead>
-          <tbody>
-            {shown.map(change => (
-              <Row
-                key={`${change.service}/${change.name}`}
-                change={change}
-                scope={scopes.get(change.service)}
-                most={most}
-              />
-            ))}
-          </tbody>
-        </table>
+        <Table
+          class="changes"
+          columns={[
+            'Operation',
+            ['Critical path', 'number wide'],
+            ['Difference', 'number'],
+            ['', 'wide'],
+            ['Spans', 'number'],
+            ['Errors', 'number'],
+          ]}
+        >
+          {shown.map(change => (
+            <Row
+              key={`${change.service}/${change.name}`}
+              change={change}
+              scope={scopes.get(change.service)}
+              most={most}
+            />
+          ))}
+        </Table>
       )}
     </Card>
   );
@@ -150,7 +142,7 @@ function Row({ change, scope, most }: { change: Change; scope: ScopeLabels | und
   return (
     <tr>
       <td class="compare-operation">
-        <ServiceName name={service} {...(scope && { scope })} /> {name}{' '}
+        <ServiceName name={service} scope={scope} /> {name}{' '}
         {word && <Badge tone={word === 'new' || word === 'more calls' ? 'warn' : 'neutral'}>{word}</Badge>}
       </td>
       <td class="number nowrap wide">

@@ -2,7 +2,7 @@
 import type { CauseReport } from '../generated/api.ts';
 import { change, figureHref, href, linkRange, type Query } from '../route.ts';
 import { scopeOf } from '../scope.ts';
-import { Badge, ServiceName } from '../shell/components.tsx';
+import { Badge, Button, ServiceName } from '../shell/components.tsx';
 import { short } from '../time.ts';
 import { FigureChart } from './chart.tsx';
 import {
@@ -38,8 +38,7 @@ export function CauseTiles({
 function CauseTile({ cause, isSelected }: { cause: CauseReport; isSelected: boolean }) {
   const { service, operation } = cause;
   return (
-    <button
-      type="button"
+    <Button
       class={`cause-tile tone-${toneOf(cause)}`}
       aria-pressed={isSelected}
       onClick={() => change({ cause: causeKey(cause) }, true)}
@@ -50,7 +49,7 @@ function CauseTile({ cause, isSelected }: { cause: CauseReport; isSelected: bool
       </span>
       <span class="cut">{formatOwnChange(cause)}</span>
       <small class="cut">{[formatShare(cause), operation].filter(Boolean).join(' · ')}</small>
-    </button>
+    </Button>
   );
 }
 

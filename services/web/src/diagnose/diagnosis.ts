@@ -57,7 +57,7 @@ function capitalise(text: string, [first]: CauseReport[]): string {
   return sentence(startsWithName ? text : text.charAt(0).toUpperCase() + text.slice(1), first?.since);
 }
 
-/** Older servers, and the incidents that they recorded, only have the verdict. */
+/** Incidents that earlier releases recorded only have the verdict. */
 export function headline({ causes, headline, verdict, suggestion }: Conclusion): string {
   return suggestion ?? capitalise(headline || verdict, causes);
 }

@@ -1,9 +1,8 @@
 // What speaks for a cause.
-import type { ComponentChildren } from 'preact';
-import type { CauseReport, DistinctiveValue, LinkedCount } from '../generated/api.ts';
-import { figureHref, serviceHref } from '../route.ts';
+import type { CauseReport, DistinctiveValue } from '../generated/api.ts';
+import { serviceHref } from '../route.ts';
 import { environmentOf } from '../scope.ts';
-import { Fact, ServiceName } from '../shell/components.tsx';
+import { Fact, FigureLink, ServiceName } from '../shell/components.tsx';
 import { countOf, duration, percent, short } from '../time.ts';
 import { Since } from '../when.tsx';
 import { formatOwnChange, formatShare } from './diagnosis.ts';
@@ -134,8 +133,4 @@ function Value({ common }: { common: DistinctiveValue }) {
       </small>
     </div>
   );
-}
-
-function FigureLink({ of: figure, children }: { of: LinkedCount | undefined; children: ComponentChildren }) {
-  return figure ? <a href={figureHref(figure)}>{children}</a> : <span>{children}</span>;
 }

@@ -2,7 +2,7 @@
 import type { ChangeBreakdown, DiagnoseResponse } from '../generated/api.ts';
 import { useLoad, useRange } from '../load.ts';
 import { change, href, place } from '../route.ts';
-import { Card, PageHeader, Skeleton } from '../shell/components.tsx';
+import { Button, Card, PageHeader, Segmented, Skeleton } from '../shell/components.tsx';
 import { EstimateNotice, Failure, Lacking } from '../shell/notices.tsx';
 import { percent, short } from '../time.ts';
 import { CauseDetails, CauseTiles } from './cause.tsx';
@@ -27,22 +27,11 @@ export function DiagnosePage() {
     <div class="page">
       <PageHeader title="Diagnose" subtitle={<Question {...subject} />}>
         {(subject.service || subject.q || subject.slo) && (
-          <button type="button" onClick={() => change({ service: undefined, q: undefined, slo: undefined })}>
+          <Button onClick={() => change({ service: undefined, q: undefined, slo: undefined })}>
             Look at all requests
-          </button>
+          </Button>
         )}
-        <div class="segmented">
-          {Object.entries(TOPICS).map(([about, label]) => (
-            <button
-              type="button"
-              key={about}
-              aria-pressed={about === (subject.about ?? '')}
-              onClick={() => change({ about })}
-            >
-              {label}
-            </button>
-          ))}
-        </div>
+        <Segmented options={TOPICS} selected={subject.about ?? ''} onSelect={about => change({ about })} />
       </PageHeader>
       {load.error && <Failure error={load.error} />}
       {load.loading && !load.value && (

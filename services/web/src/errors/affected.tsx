@@ -5,7 +5,7 @@ import { useLoad } from '../load.ts';
 import { figureHref } from '../route.ts';
 import { scopeQuery } from '../scope.ts';
 import { FieldPicker } from '../search/field-picker.tsx';
-import { Skeleton } from '../shell/components.tsx';
+import { Button, Skeleton } from '../shell/components.tsx';
 import { Failure, Lacking } from '../shell/notices.tsx';
 import { countOf, exactCount, percent, type Span } from '../time.ts';
 import { type Condition, expressionOf, narrow } from '../traceql/conditions.ts';
@@ -47,15 +47,14 @@ export function Affected({ query, range, scope = scopeQuery() }: Props) {
       <header class="toolbar">
         <h3>Who was hit</h3>
         {value?.fields.map(field => (
-          <button
-            type="button"
+          <Button
             class="small"
             key={field}
             aria-pressed={field === value.counts?.field}
             onClick={() => choose(field)}
           >
             {nameOf(field)}
-          </button>
+          </Button>
         ))}
         <FieldPicker label="By another attribute" onPick={choose} />
       </header>
@@ -95,15 +94,14 @@ function Counts({ counts, link }: { counts: IdentityCounts; link: (condition: Co
         ))}
       </ul>
       {shown.length < values.length && (
-        <button
-          type="button"
+        <Button
           class="small"
           onClick={() => {
             showsAll.value = true;
           }}
         >
           {distinct > values.length ? `Show the ${values.length} most frequent` : 'Show all'}
-        </button>
+        </Button>
       )}
     </>
   );

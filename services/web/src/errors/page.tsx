@@ -7,9 +7,18 @@ import { useLoad, useRange } from '../load.ts';
 import { MuteButton, MuteNotice } from '../mutes/button.tsx';
 import { change, figureHref, figureIn, href, place } from '../route.ts';
 import { environmentOf, scopeOf } from '../scope.ts';
-import { Badge, Card, Fact, PageHeader, ServiceName, Skeleton, Stat } from '../shell/components.tsx';
+import {
+  Badge,
+  Button,
+  Card,
+  Fact,
+  PageHeader,
+  ServiceName,
+  SkeletonCard,
+  Stat,
+} from '../shell/components.tsx';
 import { Icon } from '../shell/icon.tsx';
-import { Empty, EstimateNotice, Failure, Lacking } from '../shell/notices.tsx';
+import { Empty, EmptyCard, EstimateNotice, Failure, Lacking } from '../shell/notices.tsx';
 import { completeValues, exactCount, short } from '../time.ts';
 import { LogsButton } from '../trace/logs-button.tsx';
 import { ExampleLinks } from '../trace/span/outbound-links.tsx';
@@ -34,34 +43,28 @@ export function ErrorsPage() {
     <div class="page">
       <PageHeader title="Errors" subtitle={subtitle}>
         {(service || peer || q) && (
-          <button type="button" onClick={() => change({ service: undefined, peer: undefined, q: undefined })}>
+          <Button onClick={() => change({ service: undefined, peer: undefined, q: undefined })}>
             Show all errors
-          </button>
+          </Button>
         )}
         <ChartOptions />
       </PageHeader>
       {load.error && <Failure error={load.error} />}
       <Lacking of={load.value} />
       <EstimateNotice when={load.value?.estimated} />
-      {load.loading && !load.value && (
-        <Card>
-          <Skeleton lines={6} />
-        </Card>
-      )}
+      {load.loading && !load.value && <SkeletonCard lines={6} />}
       {load.value?.groups.length === 0 && (
-        <Card>
-          <Empty
-            title={
-              load.value.suggestion
-                ? 'No spans'
-                : load.value.status
-                  ? 'No errors in the data that is left'
-                  : 'No errors in this time range'
-            }
-          >
-            <p class="faint">{load.value.suggestion ?? 'Spans count here if their status is error.'}</p>
-          </Empty>
-        </Card>
+        <EmptyCard
+          title={
+            load.value.suggestion
+              ? 'No spans'
+              : load.value.status
+                ? 'No errors in the data that is left'
+                : 'No errors in this time range'
+          }
+        >
+          <p class="faint">{load.value.suggestion ?? 'Spans count here if their status is error.'}</p>
+        </EmptyCard>
       )}
       {load.value && load.value.groups.length > 0 && <Groups found={load.value} />}
     </div>
@@ -69,9 +72,8 @@ export function ErrorsPage() {
 }
 
 function Groups({ found }: { found: ErrorsResponse }) {
-  const { query } = place.value;
   const { groups, total, groups_total: groupsTotal } = found;
-  const filter = query.get('filter') ?? '';
+  const filter = place.value.query.get('filter') ?? '';
   const words = filter.toLowerCase().split(/\s+/);
   const shown = groups.filter(({ service, operation, peer, exception_type, message, frames }) => {
     const text = [service, operation, peer, exception_type, message, ...frames].join(' ').toLowerCase();
@@ -107,20 +109,28 @@ function Groups({ found }: { found: ErrorsResponse }) {
         flush
       >
         {shown.length === 0 && <Empty title="No group matches" />}
-        <ul class="item-list">
-          {shown.map(group => (
-            <li key={group.id}>
-              <GroupSummary group={group} found={found} isOpen={query.get('group') === group.id} />
-              {query.get('group') === group.id && <GroupDetails group={group} found={found} />}
-            </li>
-          ))}
-        </ul>
+        <GroupList groups={shown} found={found} />
       </Card>
     </>
   );
 }
 
-export function GroupSummary(props: { group: ErrorGroupSummary; found: ErrorsResponse; isOpen: boolean }) {
+/** The group that the address names is open. */
+export function GroupList({ groups, found }: { groups: ErrorGroupSummary[]; found: ErrorsResponse }) {
+  const open = place.value.query.get('group');
+  return (
+    <ul class="item-list">
+      {groups.map(group => (
+        <li key={group.id}>
+          <GroupSummary group={group} found={found} isOpen={group.id === open} />
+          {group.id === open && <GroupDetails group={group} found={found} />}
+        </li>
+      ))}
+    </ul>
+  );
+}
+
+function GroupSummary(props: { group: ErrorGroupSummary; found: ErrorsResponse; isOpen: boolean }) {
   const { group, found, isOpen } = props;
   const { id, service, operation, peer, exception_type: type, message, trend, series } = group;
   const button = useRef<HTMLButtonElement>(null);
@@ -130,9 +140,8 @@ export function GroupSummary(props: { group: ErrorGroupSummary; found: ErrorsRes
       button.current?.scrollIntoView({ block: 'center' });
   }, [isOpen]);
   return (
-    <button
+    <Button
       ref={button}
-      type="button"
       class="item error-summary"
       aria-expanded={isOpen}
       onClick={() => change({ group: isOpen ? undefined : id }, true)}
@@ -166,11 +175,11 @@ export function GroupSummary(props: { group: ErrorGroupSummary; found: ErrorsRes
       <b class="item-figure" title={`${exactCount(group.count)} failures`}>
         {short(group.count)}
       </b>
-    </button>
+    </Button>
   );
 }
 
-export function GroupDetails({ group, found }: { group: ErrorGroupSummary; found: ErrorsResponse }) {
+function GroupDetails({ group, found }: { group: ErrorGroupSummary; found: ErrorsResponse }) {
   const { service, peer, versions, entry_points: entryPoints, examples } = group;
   const [example, ...others] = examples.map(({ trace_id: id, span_id: span }) => ({
     id,

@@ -1,6 +1,6 @@
 // What is wrong now. Each card loads on its own, so one slow or failing request does not hold back the others.
 import type { ComponentChildren } from 'preact';
-import { Spark } from '../chart/spark.tsx';
+import type { Incomplete } from '../api.ts';
 import {
   causeKey,
   figureLabel,
@@ -10,6 +10,7 @@ import {
   sentence,
   toneOf,
 } from '../diagnose/diagnosis.ts';
+import { FigureSpark } from '../diagnose/spark.tsx';
 import { Verdict } from '../diagnose/verdict.tsx';
 import { isGrowing, loadErrorGroups, TREND_TONES, titleOf } from '../errors/groups.ts';
 import type {
@@ -28,7 +29,7 @@ import { Badge, Card, ServiceName, Skeleton, type Tone } from '../shell/componen
 import { Icon } from '../shell/icon.tsx';
 import { Failure, isAccessProblem, Lacking } from '../shell/notices.tsx';
 import { byConcern, diagnosisHref, LAST_HOUR, sloHref, stateOf } from '../slos/slo.ts';
-import { completeValues, percent, type Span, short } from '../time.ts';
+import { percent, type Span, short } from '../time.ts';
 import { Since } from '../when.tsx';
 import { withoutExpected } from './causes.ts';
 
@@ -108,16 +109,7 @@ function CauseItem({ cause }: { cause: CauseReport }) {
           </span>
           <span class="item-sentence">{sentence(summary ?? `${cause.operation}: ${cause.change}`)}</span>
         </span>
-        {series && (
-          <span class={`item-spark wide ${toneOf(cause)}`}>
-            <Spark
-              values={completeValues(series.values, series.start, series.step_seconds).map(
-                value => value ?? NaN,
-              )}
-              title={figureLabel(series.figure)}
-            />
-          </span>
-        )}
+        {series && <FigureSpark series={series} tone={toneOf(cause)} />}
         {affected && (
           <span class="item-figure home-change wide">
             <b>{formatChange(affected)}</b>
@@ -134,7 +126,7 @@ function CauseItem({ cause }: { cause: CauseReport }) {
 
 interface ListCardProps {
   title: string;
-  load: Loaded<{ status?: 'PARTIAL'; message?: string }>;
+  load: Loaded<Incomplete>;
   items: ComponentChildren[];
   /** What to say if there are no items. */
   none: string;

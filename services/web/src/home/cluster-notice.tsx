@@ -1,5 +1,5 @@
 // The server's verdict on the cluster, in brief.
-import { json, Refusal } from '../api.ts';
+import { hasStatus, json } from '../api.ts';
 import type { ClusterVerdict, HealthResponse } from '../generated/api.ts';
 import { href } from '../route.ts';
 import { Advice } from '../shell/notices.tsx';
@@ -11,7 +11,7 @@ export async function loadVerdict(signal: AbortSignal): Promise<ClusterVerdict |
   try {
     return isForbidden ? undefined : (await json<HealthResponse>('status/health', {}, { signal })).verdict;
   } catch (error) {
-    isForbidden = error instanceof Refusal && error.status === 403;
+    isForbidden = hasStatus(error, 403);
     return undefined;
   }
 }

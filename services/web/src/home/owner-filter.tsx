@@ -1,9 +1,10 @@
 // Chooses the parameter `owner` of the address. It is hidden while nothing has an owner.
 import { change, place } from '../route.ts';
+import { optionsOf } from '../shell/components.tsx';
 
 export function OwnerFilter({ owners }: { owners: (string | undefined)[] }) {
   const chosen = place.value.query.get('owner') ?? '';
-  const names = [...new Set([...owners, chosen])].filter(Boolean).sort();
+  const names = [...new Set([...owners, chosen])].flatMap(name => name || []).sort();
   if (names.length === 0) return null;
   return (
     <select
@@ -12,11 +13,7 @@ export function OwnerFilter({ owners }: { owners: (string | undefined)[] }) {
       onChange={event => change({ owner: event.currentTarget.value || undefined, page: undefined }, true)}
     >
       <option value="">All owners</option>
-      {names.map(name => (
-        <option key={name} value={name}>
-          {name}
-        </option>
-      ))}
+      {optionsOf(names)}
     </select>
   );
 }

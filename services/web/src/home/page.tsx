@@ -6,6 +6,7 @@ import { loadRecentIncidents, RecentIncidents } from '../incidents/recent.tsx';
 import { useLoad, useRange, useRefresh } from '../load.ts';
 import { environment, href, liveRange, namespace, setRange, written } from '../route.ts';
 import { Welcome } from '../search/welcome.tsx';
+import { Button } from '../shell/components.tsx';
 import { Failure, isAccessProblem } from '../shell/notices.tsx';
 import { loadSlos } from '../slos/slo.ts';
 import { SloTable } from '../slos/table.tsx';
@@ -54,9 +55,7 @@ export function HomePage() {
       {written.value.to !== 'now' && (
         <div class="notice">
           This is a time range in the past.
-          <button type="button" onClick={() => setRange(liveRange.value)}>
-            Back to now
-          </button>
+          <Button onClick={() => setRange(liveRange.value)}>Back to now</Button>
         </div>
       )}
       {/* Without a cause, the verdict says this. */}

@@ -6,9 +6,9 @@ import type { CauseReport, ServiceHealth, ServiceHealthResponse } from '../gener
 import { type Loaded, useLoad } from '../load.ts';
 import { formatMillis } from '../map/format.ts';
 import { serviceIdOf } from '../map/graph.ts';
-import { change, place } from '../route.ts';
+import { change, countParameter, place } from '../route.ts';
 import type { History } from '../service/history.ts';
-import { Badge, Card, ServiceName, Skeleton } from '../shell/components.tsx';
+import { Badge, Button, Card, ServiceName, Skeleton } from '../shell/components.tsx';
 import { Empty, EstimateNotice, Failure, Lacking, Warning } from '../shell/notices.tsx';
 import { exactCount, formatRate, percent, type Span } from '../time.ts';
 import { OwnerFilter } from './owner-filter.tsx';
@@ -60,7 +60,7 @@ export function ServiceList({ range, load: { value: found, error }, causes }: Pr
   }, [services, causes, filter, sort, owner]);
 
   const pages = Math.max(1, Math.ceil(rows.length / PAGE_SIZE));
-  const page = Math.min(pages, Math.max(1, Math.floor(Number(query.get('page'))) || 1));
+  const page = countParameter('page', 1, pages);
   const shown = rows.slice((page - 1) * PAGE_SIZE, page * PAGE_SIZE);
   const shownNames = JSON.stringify(shown.map(({ name }) => name).sort());
   const charted = useMemo(() => shown, [services, shownNames]);
@@ -70,8 +70,7 @@ export function ServiceList({ range, load: { value: found, error }, causes }: Pr
     <Card
       title="Services"
       hint={
-        services &&
-        `${filter || owner ? `${rows.length.toLocaleString('en')} of ` : ''}${services.length.toLocaleString('en')}`
+        services && `${filter || owner ? `${exactCount(rows.length)} of ` : ''}${exactCount(services.length)}`
       }
       actions={
         <>
@@ -136,12 +135,9 @@ function Heading({ order, title, class: extra }: { order: string; title: string;
   const direction = order === 'name' ? 'ascending' : 'descending';
   return (
     <th class={extra} aria-sort={isSorted ? direction : undefined}>
-      <button
-        type="button"
-        onClick={() => change({ sort: isSorted ? undefined : order, page: undefined }, true)}
-      >
+      <Button onClick={() => change({ sort: isSorted ? undefined : order, page: undefined }, true)}>
         {title}
-      </button>
+      </Button>
     </th>
   );
 }
@@ -153,12 +149,12 @@ function Pager({ page, pages }: { page: number; pages: number }) {
       <span class="faint">
         Page {page} of {pages}
       </span>
-      <button type="button" disabled={page === 1} onClick={() => turnTo(page - 1)}>
+      <Button disabled={page === 1} onClick={() => turnTo(page - 1)}>
         Previous
-      </button>
-      <button type="button" disabled={page === pages} onClick={() => turnTo(page + 1)}>
+      </Button>
+      <Button disabled={page === pages} onClick={() => turnTo(page + 1)}>
         Next
-      </button>
+      </Button>
     </div>
   );
 }

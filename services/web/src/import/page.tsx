@@ -3,7 +3,7 @@ import { once } from '../action.ts';
 import { Refusal } from '../api.ts';
 import type { ImportProblem, ImportResponse } from '../generated/api.ts';
 import { href, type Query } from '../route.ts';
-import { Card, PageHeader, Skeleton } from '../shell/components.tsx';
+import { Button, bindChecked, Card, PageHeader, Skeleton } from '../shell/components.tsx';
 import { TenantForm } from '../shell/tenant.tsx';
 import { bytes, countOf } from '../time.ts';
 import { When } from '../when.tsx';
@@ -32,13 +32,7 @@ export function ImportPage() {
           />
         </label>
         <label>
-          <input
-            type="checkbox"
-            checked={shiftToNow.value}
-            onChange={({ currentTarget }) => {
-              shiftToNow.value = currentTarget.checked;
-            }}
-          />
+          <input type="checkbox" {...bindChecked(shiftToNow)} />
           Shift timestamps, so that the latest span of each file ends now
         </label>
       </Card>
@@ -73,11 +67,7 @@ function ImportFailure({ entry, error }: { entry: FileImport; error: Error }) {
         <span>
           {lacksTenant ? 'Select the tenant that gets these traces, and try again.' : error.message}
         </span>
-        {error instanceof Refusal && (
-          <button type="button" onClick={once(() => retry(entry))}>
-            Try again
-          </button>
-        )}
+        {error instanceof Refusal && <Button onClick={once(() => retry(entry))}>Try again</Button>}
       </div>
       {lacksTenant && <TenantForm />}
     </>

@@ -3,6 +3,7 @@ import { useAction } from '../action.ts';
 import { request } from '../api.ts';
 import type { IncidentReport } from '../generated/api.ts';
 import { NONE, refreshed } from '../route.ts';
+import { Alert } from '../shell/notices.tsx';
 import { Popover } from '../shell/popover.tsx';
 
 export function AcceptButton({ incident: { id, tenant, faults } }: { incident: IncidentReport }) {
@@ -36,11 +37,7 @@ export function AcceptButton({ incident: { id, tenant, faults } }: { incident: I
               ))}
             </select>
           )}
-          {problem && (
-            <p class="bad" role="alert">
-              {problem}
-            </p>
-          )}
+          <Alert class="bad" text={problem} />
           <button type="submit" class="primary" disabled={isBusy}>
             {isShared ? 'Accept these faults' : 'Accept and end the incident'}
           </button>

@@ -1,6 +1,6 @@
 // One incident: its verdict, impact, evidence and timeline. Nothing here depends on the viewer's time range.
 import { useMemo } from 'preact/hooks';
-import { address, json, Refusal, request } from '../api.ts';
+import { address, hasStatus, json, request } from '../api.ts';
 import { CauseDetails, CauseTiles } from '../diagnose/cause.tsx';
 import {
   causeKey,
@@ -12,14 +12,15 @@ import {
 } from '../diagnose/diagnosis.ts';
 import { Examples } from '../diagnose/examples.tsx';
 import { Affected } from '../errors/affected.tsx';
-import type { IncidentReport, LinkedCount } from '../generated/api.ts';
+import type { IncidentReport } from '../generated/api.ts';
 import { useLoad } from '../load.ts';
 import { MuteButton, MuteNotice } from '../mutes/button.tsx';
 import { PinButton } from '../pins/button.tsx';
-import { figureHref, href, NONE, place } from '../route.ts';
-import { Card, ServiceName, Skeleton, Stat } from '../shell/components.tsx';
+import { href, NONE, place } from '../route.ts';
+import { Card, FigureLink, ServiceName, Skeleton, Stat } from '../shell/components.tsx';
 import { Copy } from '../shell/copy.tsx';
 import { Empty, Failure } from '../shell/notices.tsx';
+import { Table } from '../shell/table.tsx';
 import { short } from '../time.ts';
 import { Since } from '../when.tsx';
 import { AcceptButton } from './accept.tsx';
@@ -36,7 +37,7 @@ export function IncidentDetails({ id }: { id: string }) {
       request(path, { format: 'markdown' }, { signal }).then(response => response.text()),
     ]),
   );
-  if (error instanceof Refusal && error.status === 404) {
+  if (hasStatus(error, 404)) {
     return (
       <Empty title="No such incident">
         <p>
@@ -149,38 +150,28 @@ function Timeline({ incident }: { incident: IncidentReport }) {
   );
 }
 
-function SpansLink({ figure, text }: { figure: LinkedCount | undefined; text: string }) {
-  return figure ? <a href={figureHref(figure)}>{text}</a> : <span>{text}</span>;
-}
-
 function Endpoints({ incident: { endpoints, environment } }: { incident: IncidentReport }) {
   return (
     <Card title="Affected endpoints" flush>
-      <table class="incident-endpoints">
-        <thead>
-          <tr>
-            <th>Endpoint</th>
-            <th class="number">Change</th>
-            <th class="number wide">All requests</th>
+      <Table
+        class="incident-endpoints"
+        columns={['Endpoint', ['Change', 'number'], ['All requests', 'number wide']]}
+      >
+        {endpoints.map(endpoint => (
+          <tr key={[endpoint.service, endpoint.operation, endpoint.figure].join('|')}>
+            <td>
+              <ServiceName name={endpoint.service} scope={{ environment }} /> {endpoint.operation}
+            </td>
+            <td class="number nowrap">
+              <small>{figureLabel(endpoint.figure)}</small>{' '}
+              <FigureLink of={endpoint.bad_spans}>{formatChange(endpoint)}</FigureLink>
+            </td>
+            <td class="number wide">
+              <FigureLink of={endpoint.spans}>{short(endpoint.requests)}</FigureLink>
+            </td>
           </tr>
-        </thead>
-        <tbody>
-          {endpoints.map(endpoint => (
-            <tr key={[endpoint.service, endpoint.operation, endpoint.figure].join('|')}>
-              <td>
-                <ServiceName name={endpoint.service} scope={{ environment }} /> {endpoint.operation}
-              </td>
-              <td class="number nowrap">
-                <small>{figureLabel(endpoint.figure)}</small>{' '}
-                <SpansLink figure={endpoint.bad_spans} text={formatChange(endpoint)} />
-              </td>
-              <td class="number wide">
-                <SpansLink figure={endpoint.spans} text={short(endpoint.requests)} />
-              </td>
-            </tr>
-          ))}
-        </tbody>
-      </table>
+        ))}
+      </Table>
     </Card>
   );
 }

@@ -4,32 +4,23 @@ import { sentence } from '../diagnose/diagnosis.ts';
 import type { FaultReport } from '../generated/api.ts';
 import { href } from '../route.ts';
 import { Badge, Card } from '../shell/components.tsx';
+import { Table } from '../shell/table.tsx';
 import { Since } from '../when.tsx';
 
 export function FaultsCard({ faults }: { faults: FaultReport[] }) {
   if (faults.length < 2 && !faults.some(({ mute, state }) => mute || state === 'retracted')) return null;
   return (
     <Card title="Faults" flush>
-      <table>
-        <thead>
-          <tr>
-            <th>Fault</th>
-            <th>Severity</th>
-            <th class="wide">Owner</th>
-            <th class="wide">Environment</th>
-            <th class="wide">Onset</th>
-            <th>End</th>
-          </tr>
-        </thead>
-        <tbody>
-          {faults.map(fault => (
-            <FaultRow
-              key={[fault.environment, fault.namespace, fault.service, fault.symptom, fault.onset].join('|')}
-              fault={fault}
-            />
-          ))}
-        </tbody>
-      </table>
+      <Table
+        columns={['Fault', 'Severity', ['Owner', 'wide'], ['Environment', 'wide'], ['Onset', 'wide'], 'End']}
+      >
+        {faults.map(fault => (
+          <FaultRow
+            key={[fault.environment, fault.namespace, fault.service, fault.symptom, fault.onset].join('|')}
+            fault={fault}
+          />
+        ))}
+      </Table>
     </Card>
   );
 }

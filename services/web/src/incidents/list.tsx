@@ -1,12 +1,11 @@
 // Incidents as the rows of a card.
-
-import { Spark } from '../chart/spark.tsx';
-import { figureLabel, headline } from '../diagnose/diagnosis.ts';
+import { headline } from '../diagnose/diagnosis.ts';
+import { FigureSpark } from '../diagnose/spark.tsx';
 import type { IncidentReport } from '../generated/api.ts';
 import { href } from '../route.ts';
 import { Badge } from '../shell/components.tsx';
 import { Icon } from '../shell/icon.tsx';
-import { completeValues, short } from '../time.ts';
+import { short } from '../time.ts';
 import { Since } from '../when.tsx';
 import { formatLength, STATE_LABELS, toneOfIncident } from './incident.ts';
 
@@ -45,16 +44,7 @@ function IncidentItem({ incident }: { incident: IncidentReport }) {
             {owner && ` · ${owner}`}
           </small>
         </span>
-        {series && (
-          <span class={`item-spark wide ${tone}`}>
-            <Spark
-              values={completeValues(series.values, series.start, series.step_seconds).map(
-                value => value ?? NaN,
-              )}
-              title={figureLabel(series.figure)}
-            />
-          </span>
-        )}
+        {series && <FigureSpark series={series} tone={tone} />}
         <span class="item-figure incident-hit wide">
           <b>{incident.silent_environments ? 'no spans' : `about ${short(incident.requests_hit)}`}</b>
           <small>{incident.silent_environments ? 'arrived' : 'requests hit'}</small>

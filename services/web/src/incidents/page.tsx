@@ -5,7 +5,7 @@ import { OwnerFilter } from '../home/owner-filter.tsx';
 import { useLoad, useRefresh } from '../load.ts';
 import { MutesCard } from '../mutes/card.tsx';
 import { change, href, place } from '../route.ts';
-import { Card, PageHeader, Skeleton } from '../shell/components.tsx';
+import { Card, PageHeader, Segmented, Skeleton } from '../shell/components.tsx';
 import { Empty, Failure } from '../shell/notices.tsx';
 import { IncidentDetails } from './details.tsx';
 import { countHint, STATE_LABELS } from './incident.ts';
@@ -14,6 +14,7 @@ import { RoutinesCard } from './routines.tsx';
 
 const REFRESH_EVERY = 60_000;
 const INCIDENTS_MAX = 1_000;
+const STATES = { '': 'All', ...STATE_LABELS };
 
 export function IncidentsPage() {
   const [id] = place.value.rest;
@@ -35,18 +36,7 @@ function AllIncidents() {
     <div class="page">
       <PageHeader title="Incidents" subtitle="What Clew has noticed, in all environments.">
         <OwnerFilter owners={value?.incidents.map(incident => incident.owner) ?? []} />
-        <div class="segmented">
-          {Object.entries({ '': 'All', ...STATE_LABELS }).map(([state, label]) => (
-            <button
-              type="button"
-              key={state}
-              aria-pressed={state === selected}
-              onClick={() => change({ state })}
-            >
-              {label}
-            </button>
-          ))}
-        </div>
+        <Segmented options={STATES} selected={selected} onSelect={state => change({ state })} />
       </PageHeader>
       {error && <Failure error={error} />}
       {!error && !value && <Skeleton />}

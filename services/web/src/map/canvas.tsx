@@ -5,7 +5,7 @@ import { serviceColour } from '../colours.ts';
 import type { Health, ServiceEdge } from '../generated/api.ts';
 import { distinguishingScope, serviceLabel } from '../scope.ts';
 import { dark } from '../settings.ts';
-import { Icon } from '../shell/icon.tsx';
+import { Button, IconButton } from '../shell/components.tsx';
 import { formatRate, percent } from '../time.ts';
 import { describeTraffic, formatMillis } from './format.ts';
 import {
@@ -118,15 +118,11 @@ export function MapCanvas({ graph, subgraph, selected, onSelect }: Props) {
         </g>
       </svg>
       <div class="segmented map-zoom">
-        <button type="button" title="Zoom out (-)" aria-label="Zoom out" onClick={zoomOut}>
-          <Icon name="minus" />
-        </button>
-        <button type="button" title="Zoom in (+)" aria-label="Zoom in" onClick={zoomIn}>
-          <Icon name="plus" />
-        </button>
-        <button type="button" title="Fit the map into the window (0)" onClick={fit}>
+        <IconButton icon="minus" title="Zoom out (-)" aria-label="Zoom out" onClick={zoomOut} />
+        <IconButton icon="plus" title="Zoom in (+)" aria-label="Zoom in" onClick={zoomIn} />
+        <Button title="Fit the map into the window (0)" onClick={fit}>
           Fit
-        </button>
+        </Button>
       </div>
     </div>
   );

@@ -3,8 +3,7 @@
 import { causeKey, sentence } from '../diagnose/diagnosis.ts';
 import { href } from '../route.ts';
 import { serviceLabel } from '../scope.ts';
-import { Stat } from '../shell/components.tsx';
-import { Icon } from '../shell/icon.tsx';
+import { Button, IconButton, Stat } from '../shell/components.tsx';
 import { formatRate, percent } from '../time.ts';
 import { CallTable } from './call-table.tsx';
 import { formatMillis } from './format.ts';
@@ -30,9 +29,7 @@ export function NodeDetails({ node, seconds, hiddenNeighbours, onExpand, onClose
           <small>{KIND_LABELS[kind]}</small> <HealthBadge node={node} />
           <h2 class="wrap">{serviceLabel(name, node)}</h2>
         </div>
-        <button type="button" class="icon" aria-label="Close" onClick={onClose}>
-          <Icon name="close" />
-        </button>
+        <IconButton icon="close" class="icon" aria-label="Close" onClick={onClose} />
       </header>
       {node.cause && (
         <p class="wrap">
@@ -53,11 +50,11 @@ export function NodeDetails({ node, seconds, hiddenNeighbours, onExpand, onClose
           Focus
         </a>
         {hiddenNeighbours > 0 && (
-          <button type="button" onClick={onExpand}>
+          <Button onClick={onExpand}>
             {hiddenNeighbours > NEIGHBOURS_PER_EXPANSION
               ? `Show ${NEIGHBOURS_PER_EXPANSION} of ${hiddenNeighbours} more`
               : `Show ${hiddenNeighbours} more`}
-          </button>
+          </Button>
         )}
       </div>
       {incoming.length > 0 && (

@@ -2,7 +2,7 @@
 
 import type { NodeKind, ServiceNodeId } from '../generated/api.ts';
 import { serviceLabel } from '../scope.ts';
-import { Badge, ServiceName } from '../shell/components.tsx';
+import { Badge, NameTag, ServiceName } from '../shell/components.tsx';
 import { type GraphNode, KIND_LABELS, nodeHref } from './graph.ts';
 
 /** A box, a cylinder, an arrow and a pill, with the top left corner at the origin. */
@@ -51,20 +51,10 @@ export function HealthBadge({ node: { health, cause } }: { node: GraphNode }) {
 /** Links to the node's page unless it is `plain`. */
 export function NodeName({ node, plain = false }: { node: ServiceNodeId; plain?: boolean }) {
   if (node.kind === 'service') return <ServiceName name={node.name} scope={node} plain={plain} />;
-  const title = `${KIND_LABELS[node.kind]} ${node.name}`;
-  const content = (
-    <>
+  return (
+    <NameTag title={`${KIND_LABELS[node.kind]} ${node.name}`} link={plain ? undefined : nodeHref(node)}>
       <KindIcon kind={node.kind} />
       <span>{serviceLabel(node.name, node)}</span>
-    </>
-  );
-  return plain ? (
-    <span class="service-name" title={title}>
-      {content}
-    </span>
-  ) : (
-    <a class="service-name" title={title} href={nodeHref(node)}>
-      {content}
-    </a>
+    </NameTag>
   );
 }

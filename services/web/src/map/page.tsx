@@ -8,9 +8,9 @@ import { loadRecentIncidents } from '../incidents/recent.tsx';
 import { useLoad, useRange } from '../load.ts';
 import { change, go, href, place } from '../route.ts';
 import { serviceLabel } from '../scope.ts';
-import { Card, PageHeader, Skeleton } from '../shell/components.tsx';
+import { Card, PageHeader, SkeletonCard } from '../shell/components.tsx';
 import { lazy } from '../shell/lazy.tsx';
-import { Empty, EstimateNotice, Failure, Lacking } from '../shell/notices.tsx';
+import { EmptyCard, EstimateNotice, Failure, Lacking } from '../shell/notices.tsx';
 import { countOf, exactCount, type Span } from '../time.ts';
 import { CallTable } from './call-table.tsx';
 import { NodeDetails } from './details.tsx';
@@ -82,17 +82,11 @@ export function MapPage() {
       )}
       <Lacking of={diagnosis.value} />
       <EstimateNotice when={graph?.estimated} />
-      {!error && !graph && (
-        <Card>
-          <Skeleton height={420} />
-        </Card>
-      )}
+      {!error && !graph && <SkeletonCard height={420} />}
       {graph?.nodes.size === 0 && (
-        <Card>
-          <Empty title="No services in this time range">
-            <p class="faint">{graph.suggestion}</p>
-          </Empty>
-        </Card>
+        <EmptyCard title="No services in this time range">
+          <p class="faint">{graph.suggestion}</p>
+        </EmptyCard>
       )}
       {diagnosed && diagnosed.nodes.size > 0 && <Explorer graph={diagnosed} isLoading={loading} />}
     </div>

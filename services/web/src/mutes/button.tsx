@@ -5,6 +5,8 @@ import { request } from '../api.ts';
 import { sentence } from '../diagnose/diagnosis.ts';
 import type { MuteFilter, MuteReport } from '../generated/api.ts';
 import { refreshed } from '../route.ts';
+import { Button } from '../shell/components.tsx';
+import { Alert } from '../shell/notices.tsx';
 import { Popover } from '../shell/popover.tsx';
 import { When } from '../when.tsx';
 import { MuteForm } from './form.tsx';
@@ -52,19 +54,14 @@ export function UnmuteButton({ rule, tenant }: { rule: MuteReport; tenant?: stri
   };
   return (
     <>
-      <button
-        type="button"
+      <Button
         title={`Remove the rule for ${describeFilter(rule.filter)}`}
         disabled={isBusy}
         onClick={once(() => run(remove))}
       >
         Unmute
-      </button>
-      {problem && (
-        <span class="bad" role="alert">
-          {problem}
-        </span>
-      )}
+      </Button>
+      <Alert class="bad" text={problem} inline />
     </>
   );
 }

@@ -5,6 +5,8 @@ import { json } from '../api.ts';
 import type { MuteFilter, MuteReport, MuteRequest } from '../generated/api.ts';
 import { session } from '../session.ts';
 import { zone } from '../settings.ts';
+import { bindChecked } from '../shell/components.tsx';
+import { Alert } from '../shell/notices.tsx';
 
 const UNTIL_WORSE = 'worse';
 const LENGTHS = {
@@ -60,13 +62,7 @@ export function MuteForm({ title, filter, tenant, onAdded }: Props) {
   };
   const checkbox = (name: string, label: string, isChecked: typeof recurs) => (
     <label class="check">
-      <input
-        type="checkbox"
-        name={name}
-        onChange={event => {
-          isChecked.value = event.currentTarget.checked;
-        }}
-      />
+      <input type="checkbox" name={name} {...bindChecked(isChecked)} />
       {label}
     </label>
   );
@@ -113,11 +109,7 @@ export function MuteForm({ title, filter, tenant, onAdded }: Props) {
           <input type="text" name="author" autocomplete="name" />
         </label>
       )}
-      {problem && (
-        <span class="bad" role="alert">
-          {problem}
-        </span>
-      )}
+      <Alert class="bad" text={problem} inline />
       <button type="submit" class="primary" disabled={isBusy}>
         {title}
       </button>

@@ -5,6 +5,8 @@ import { json } from '../api.ts';
 import type { PinKind, PinList } from '../generated/api.ts';
 import { useLoad } from '../load.ts';
 import { href, tenant } from '../route.ts';
+import { Button } from '../shell/components.tsx';
+import { Alert } from '../shell/notices.tsx';
 import { pinPath, unpin } from './pins.ts';
 
 export function PinButton({ kind, id }: { kind: PinKind; id: string }) {
@@ -22,20 +24,15 @@ export function PinButton({ kind, id }: { kind: PinKind; id: string }) {
     (isPinned ? unpin(kind, id) : json(path, {}, { method: 'PUT' })).finally(() => changes.value++);
   return (
     <>
-      {problem && (
-        <span class="notice bad narrow" role="alert">
-          {problem}
-        </span>
-      )}
+      <Alert class="notice bad narrow" text={problem} inline />
       {(isPinned || problem) && <a href={href('pins')}>All pins</a>}
-      <button
-        type="button"
+      <Button
         title={`A pin keeps this ${kind} beyond retention`}
         disabled={isBusy || loading}
         onClick={once(() => run(toggle))}
       >
         {isPinned ? 'Unpin' : 'Pin'}
-      </button>
+      </Button>
     </>
   );
 }

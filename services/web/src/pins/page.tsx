@@ -4,8 +4,9 @@ import { json } from '../api.ts';
 import type { PinList, PinSummary } from '../generated/api.ts';
 import { useLoad } from '../load.ts';
 import { href, refreshed, tenant } from '../route.ts';
-import { Badge, Card, PageHeader, Skeleton } from '../shell/components.tsx';
-import { Empty, Failure } from '../shell/notices.tsx';
+import { Badge, Button, Card, PageHeader, Skeleton } from '../shell/components.tsx';
+import { Alert, Empty, Failure } from '../shell/notices.tsx';
+import { Table } from '../shell/table.tsx';
 import { bytes } from '../time.ts';
 import { When } from '../when.tsx';
 import { unpin } from './pins.ts';
@@ -27,21 +28,11 @@ export function PinsPage() {
             {quotaBytes > 0 && <p>Pin a trace or an incident on its page.</p>}
           </Empty>
         ) : (
-          <table>
-            <thead>
-              <tr>
-                <th>Trace or incident</th>
-                <th>Pinned</th>
-                <th>Size</th>
-                <th>Action</th>
-              </tr>
-            </thead>
-            <tbody>
-              {pins.map(pin => (
-                <PinRow key={pin.id} pin={pin} />
-              ))}
-            </tbody>
-          </table>
+          <Table columns={['Trace or incident', 'Pinned', 'Size', 'Action']}>
+            {pins.map(pin => (
+              <PinRow key={pin.id} pin={pin} />
+            ))}
+          </Table>
         )}
       </Card>
     </div>
@@ -57,20 +48,16 @@ function PinRow({ pin }: { pin: PinSummary }) {
       <td>
         <Badge>{kind}</Badge>{' '}
         <a href={href(`${kind === 'trace' ? 'trace' : 'incidents'}/${id}`)}>{pin.title || id}</a>
-        {problem && (
-          <p class="notice bad" role="alert">
-            {problem}
-          </p>
-        )}
+        <Alert class="notice bad" text={problem} />
       </td>
       <td>
         <When at={Number(pin.pinnedUnixNano) / 1e6} />
       </td>
       <td class="nowrap">{bytes(pin.bytes)}</td>
       <td>
-        <button type="button" disabled={isBusy} onClick={once(() => run(remove))}>
+        <Button disabled={isBusy} onClick={once(() => run(remove))}>
           Unpin
-        </button>
+        </Button>
       </td>
     </tr>
   );

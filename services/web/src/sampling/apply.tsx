@@ -1,10 +1,10 @@
 // Applies rules that were tried, or returns to those in the settings. The server checks who may do this.
 import type { ComponentChildren } from 'preact';
 import { once, useAction } from '../action.ts';
-import { Refusal } from '../api.ts';
+import { hasStatus } from '../api.ts';
 import type { CurrentSamplingRules, SamplingForecast } from '../generated/api.ts';
 import { refreshed } from '../route.ts';
-import { Card } from '../shell/components.tsx';
+import { Button, Card } from '../shell/components.tsx';
 import { period } from '../time.ts';
 import { applyRules, removeRules } from './forecast.ts';
 
@@ -80,7 +80,7 @@ function RulesChange({ label, question, send, isPrimary, children }: ChangeProps
   const change = async () => {
     if (!confirm(question)) return;
     await send().catch(error => {
-      if (!(error instanceof Refusal && error.status === 412)) throw error;
+      if (!hasStatus(error, 412)) throw error;
       throw new Error('Someone else has changed the rules meanwhile, so yours were not applied.');
     });
   };
@@ -90,20 +90,13 @@ function RulesChange({ label, question, send, isPrimary, children }: ChangeProps
       {problem && (
         <p class="notice bad" role="alert">
           {problem}
-          <button type="button" onClick={() => refreshed.value++}>
-            Show the current rules
-          </button>
+          <Button onClick={() => refreshed.value++}>Show the current rules</Button>
         </p>
       )}
       <div class="toolbar">
-        <button
-          type="button"
-          class={isPrimary ? 'primary' : ''}
-          disabled={isBusy}
-          onClick={once(() => run(change))}
-        >
+        <Button class={isPrimary ? 'primary' : ''} disabled={isBusy} onClick={once(() => run(change))}>
           {label}
-        </button>
+        </Button>
       </div>
     </div>
   );

@@ -3,7 +3,7 @@ import { useSignal } from '@preact/signals';
 import type { CurrentSamplingRules } from '../generated/api.ts';
 import { useLoad, useRange } from '../load.ts';
 import { href } from '../route.ts';
-import { Card, PageHeader, Skeleton } from '../shell/components.tsx';
+import { Button, Card, PageHeader, SkeletonCard } from '../shell/components.tsx';
 import { Failure, Lacking } from '../shell/notices.tsx';
 import { ApplyRules, ConfiguredRules } from './apply.tsx';
 import { areEqual, type ForecastSubject, loadForecast, splitRules, versionOf } from './forecast.ts';
@@ -83,9 +83,9 @@ export function SamplingPage() {
                 </option>
               ))}
             </select>
-            <button type="button" class="primary" onClick={() => show({ targetPercent: target.value })}>
+            <Button class="primary" onClick={() => show({ targetPercent: target.value })}>
               Propose rules
-            </button>
+            </Button>
             <span class="faint">They keep errors, slow traces and rare endpoints.</span>
           </div>
           <textarea
@@ -100,9 +100,7 @@ export function SamplingPage() {
             }}
           />
           <div class="toolbar">
-            <button type="button" onClick={() => show({ rules: splitRules(text) })}>
-              Try
-            </button>
+            <Button onClick={() => show({ rules: splitRules(text) })}>Try</Button>
             <small id="sampling-syntax" class="faint">
               One on each line: <code>keep SHARE after AGE [except errors] [when QUERY]</code>. The first that
               applies decides, and other traces stay.
@@ -111,11 +109,7 @@ export function SamplingPage() {
         </div>
       </Card>
       {error && <Failure error={error} />}
-      {loading && (
-        <Card>
-          <Skeleton lines={5} />
-        </Card>
-      )}
+      {loading && <SkeletonCard lines={5} />}
       {tried && (
         <>
           <Lacking of={tried} />

@@ -1,6 +1,7 @@
 // What rules keep of a sample: in the end, at each age, and of the services that lose most.
 import type { SamplingForecast, TraceCounts } from '../generated/api.ts';
 import { Card, Stat } from '../shell/components.tsx';
+import { Table } from '../shell/table.tsx';
 import { bytes, exactCount, percent, period } from '../time.ts';
 
 const share = (part: number, all: number) => (all > 0 ? percent(part / all) : '–');
@@ -62,28 +63,21 @@ export function ForecastResult({ title, found }: { title: string; found: Samplin
       </Card>
       {services.length > 0 && (
         <Card title="Services that lose most" flush>
-          <table class="usage-table">
-            <thead>
-              <tr>
-                <th>Name</th>
-                <th class="number">Spans</th>
-                <th class="number">Removed</th>
-                <th class="number">Kept</th>
+          <Table
+            class="usage-table"
+            columns={['Name', ['Spans', 'number'], ['Removed', 'number'], ['Kept', 'number']]}
+          >
+            {services.map(({ service, spans, kept_spans }) => (
+              <tr key={service}>
+                <td class="cut" title={service}>
+                  {service || 'unknown'}
+                </td>
+                <td class="number">{exactCount(spans)}</td>
+                <td class="number">{exactCount(spans - kept_spans)}</td>
+                <td class="number">{share(kept_spans, spans)}</td>
               </tr>
-            </thead>
-            <tbody>
-              {services.map(({ service, spans, kept_spans }) => (
-                <tr key={service}>
-                  <td class="cut" title={service}>
-                    {service || 'unknown'}
-                  </td>
-                  <td class="number">{exactCount(spans)}</td>
-                  <td class="number">{exactCount(spans - kept_spans)}</td>
-                  <td class="number">{share(kept_spans, spans)}</td>
-                </tr>
-              ))}
-            </tbody>
-          </table>
+            ))}
+          </Table>
         </Card>
       )}
     </>

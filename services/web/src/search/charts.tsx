@@ -4,16 +4,15 @@ import { Chart } from '../chart/chart.tsx';
 import { ChartOptions, useEarlier } from '../chart/options.tsx';
 import { place, setRange } from '../route.ts';
 import { dark } from '../settings.ts';
-import { Card, Skeleton } from '../shell/components.tsx';
+import { Button, Card, Skeleton } from '../shell/components.tsx';
 import { Icon } from '../shell/icon.tsx';
 import { Empty, Failure, Lacking } from '../shell/notices.tsx';
-import { countComplete, exactCount } from '../time.ts';
+import { countComplete, exactCount, fixedRange } from '../time.ts';
 import { onAnySpan } from '../traceql/keys.ts';
 import type { Cached } from './cache.ts';
 import { type Drawing, drawingOf } from './drawing.ts';
 import { FieldPicker, useFields } from './field-picker.tsx';
 import { commonFields, titleOf } from './fields.ts';
-import { timeRangeOf } from './heat.ts';
 import { Heatmap } from './heatmap.tsx';
 import { loadSteps, type MetricsResult, TOP_SERIES, VALUE } from './series.ts';
 import { SeriesTable, type TracesLink } from './series-table.tsx';
@@ -62,9 +61,9 @@ export function Charts({ title, emptyTitle, metrics, by, onGroup, tracesLink }: 
           {lacksValues && by.some(field => onAnySpan(field) !== field) && (
             <p class="toolbar faint">
               Some spans do not have this attribute.
-              <button type="button" class="small" onClick={() => onGroup(by.map(onAnySpan))}>
+              <Button class="small" onClick={() => onGroup(by.map(onAnySpan))}>
                 Take it from their traces
-              </button>
+              </Button>
             </p>
           )}
           {error && <Failure error={error} />}
@@ -86,7 +85,7 @@ export function Charts({ title, emptyTitle, metrics, by, onGroup, tracesLink }: 
                   show={drawing.show}
                   height={HEIGHT}
                   exemplars={drawing.exemplars}
-                  onBox={box => box && setRange(timeRangeOf(box))}
+                  onBox={box => box && setRange(fixedRange(box))}
                 />
               ) : (
                 <Chart
@@ -122,8 +121,7 @@ function Grouping({ by, onGroup }: Pick<Props, 'by' | 'onGroup'>) {
     <fieldset class="toolbar search-grouping" aria-label="Group by">
       <span class="faint">Group by</span>
       {[...new Set([...suggested, ...by])].map(field => (
-        <button
-          type="button"
+        <Button
           class="small"
           key={field}
           title={field}
@@ -132,7 +130,7 @@ function Grouping({ by, onGroup }: Pick<Props, 'by' | 'onGroup'>) {
         >
           <span class="cut">{titleOf(field)}</span>
           {by.includes(field) && <Icon name="close" />}
-        </button>
+        </Button>
       ))}
       <FieldPicker label="Any attribute" onPick={add} />
     </fieldset>

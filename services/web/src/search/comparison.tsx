@@ -1,6 +1,6 @@
 // Shows what sets the slow, failed or boxed spans of each operation apart, as pairs of bars to click.
 import type { ComponentChildren } from 'preact';
-import { Badge, Card, ServiceName, Skeleton } from '../shell/components.tsx';
+import { Badge, Button, Card, ServiceName, Skeleton } from '../shell/components.tsx';
 import { Failure, Lacking } from '../shell/notices.tsx';
 import { countOf, duration, exactCount, percent, type Span } from '../time.ts';
 import type { Condition } from '../traceql/conditions.ts';
@@ -136,8 +136,7 @@ function Field({
         {field.replace(/^(span|resource)\./, '')}
       </h4>
       {values.slice(0, VALUES_SHOWN).map(({ text, condition, selected, rest, isBound }) => (
-        <button
-          type="button"
+        <Button
           key={condition.value}
           title={`${text}: ${percent(selected)} here, ${isBound ? 'at most ' : ''}${percent(rest)} of the others. Click to filter`}
           onClick={() => onFilter(condition)}
@@ -152,7 +151,7 @@ function Field({
           </span>
           <i class="comparison-selected" style={{ width: `${selected * 100}%` }} />
           <i class="comparison-rest" style={{ width: `${rest * 100}%` }} />
-        </button>
+        </Button>
       ))}
       {values.length > VALUES_SHOWN && <small>and {values.length - VALUES_SHOWN} more</small>}
     </div>

@@ -1,8 +1,7 @@
 // Which values are more frequent in a selection of spans than in the rest, from the series of `compare()`.
-import { textOf } from '../api.ts';
+import { attribute, textOf } from '../api.ts';
 import type { InstantSeries } from '../generated/api.ts';
 import { type Condition, labelCondition } from '../traceql/conditions.ts';
-import { labelOf } from './metrics.ts';
 
 export interface ValueShares {
   text: string;
@@ -55,11 +54,11 @@ export function differencesOf(series: InstantSeries[]): Differences {
   const truncated = new Set<string>();
   const byField = new Map<string, Map<string, Counts>>();
   for (const { labels, value } of series) {
-    const type = textOf(labelOf(labels, '__meta_type'));
+    const type = textOf(attribute(labels, '__meta_type'));
     const label = labels.find(({ key }) => !key.startsWith('__meta'));
     const count = Number(value) || 0;
     if (!label) continue;
-    if (labelOf(labels, '__meta_error')) truncated.add(label.key);
+    if (attribute(labels, '__meta_error')) truncated.add(label.key);
     else if (type === 'selection_total') selected = Math.max(selected, count);
     else if (type === 'baseline_total') rest = Math.max(rest, count);
     else if (type === 'selection' || type === 'baseline') {

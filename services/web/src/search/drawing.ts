@@ -1,5 +1,5 @@
 // What to draw for the result of a metrics query: lines or a heatmap, and exemplars.
-import { textOf } from '../api.ts';
+import { attribute, textOf } from '../api.ts';
 import type { Exemplar, Line } from '../chart/chart.tsx';
 import { offset } from '../chart/options.tsx';
 import { seriesColour } from '../colours.ts';
@@ -8,7 +8,7 @@ import { href } from '../route.ts';
 import { fieldUnit, metricsCalls } from '../traceql/metrics.ts';
 import { SERVICE_FIELD } from '../traceql/syntax.ts';
 import { gridOf, type Heat } from './heat.ts';
-import { FORMATS, labelOf } from './metrics.ts';
+import { FORMATS } from './metrics.ts';
 import { type Group, LINES_MAX, type MetricsResult, rankGroups, timesOf, VALUE } from './series.ts';
 
 export type Drawing = {
@@ -70,7 +70,7 @@ export function drawingOf(
 }
 
 function heatmapOf({ groups, series, range, step }: MetricsResult, field: string | undefined): Drawing {
-  const bound = ({ labels }: Group) => Number(textOf(labelOf(labels, '__bucket')));
+  const bound = ({ labels }: Group) => Number(textOf(attribute(labels, '__bucket')));
   return {
     groups: groups.toSorted((a, b) => bound(a) - bound(b)),
     colours: new Map(),
@@ -87,7 +87,7 @@ function nameOf({ labels }: Group): string {
 }
 
 function exemplarOf({ labels, timestampMs }: SeriesExemplar, value: number, colour: string): Exemplar {
-  const text = (key: string) => textOf(labelOf(labels, key));
+  const text = (key: string) => textOf(attribute(labels, key));
   const hasFailed = text('status') === 'error';
   const length = text('duration').replace(/(\.\d\d)\d+/, '$1');
   return {

@@ -4,8 +4,11 @@ import { useSignal } from '@preact/signals';
 import { useEffect, useRef } from 'preact/hooks';
 import { once } from '../action.ts';
 import { request, seconds } from '../api.ts';
+import { saveFile } from '../save.ts';
 import { scopeQuery } from '../scope.ts';
+import { Button, bindChecked } from '../shell/components.tsx';
 import { Icon } from '../shell/icon.tsx';
+import { Alert } from '../shell/notices.tsx';
 import { Popover } from '../shell/popover.tsx';
 import { bytes, type Span } from '../time.ts';
 
@@ -44,10 +47,8 @@ export function Export({ query, range }: { query: string; range: Span | undefine
       const file = await readAll(response, count => {
         received.value = count;
       });
-      save(
-        file,
-        `spans-${new Date(range?.to ?? Date.now()).toISOString().replace(/[-:]|\.\d+/g, '')}.${extension}`,
-      );
+      const time = new Date(range?.to ?? Date.now()).toISOString().replace(/[-:]|\.\d+/g, '');
+      saveFile(file, `spans-${time}.${extension}`);
     } catch (error) {
       if (!abort.signal.aborted) failure.value = (error as Error).message;
       abort.abort();
@@ -67,36 +68,23 @@ export function Export({ query, range }: { query: string; range: Span | undefine
           <p>All matching spans {range ? 'in the time range' : 'of any time'}, not only those listed.</p>
           <div class="toolbar">
             {FORMATS.map(({ format, title, extension }) => (
-              <button
-                type="button"
+              <Button
                 key={format}
                 disabled={received.value !== undefined}
                 onClick={once(() => download(format, extension))}
               >
                 {title}
-              </button>
+              </Button>
             ))}
           </div>
           <label>
-            <input
-              type="checkbox"
-              checked={wholeTraces.value}
-              onChange={event => {
-                wholeTraces.value = event.currentTarget.checked;
-              }}
-            />
+            <input type="checkbox" {...bindChecked(wholeTraces)} />
             Include the other spans of their traces
           </label>
           {received.value !== undefined && (
-            <button type="button" onClick={() => running.current?.abort()}>
-              Cancel after {bytes(received.value)}
-            </button>
+            <Button onClick={() => running.current?.abort()}>Cancel after {bytes(received.value)}</Button>
           )}
-          {failure.value && (
-            <p class="bad wrap" role="alert">
-              {failure.value}
-            </p>
-          )}
+          <Alert class="bad wrap" text={failure.value} />
         </div>
       )}
     </Popover>
@@ -119,14 +107,4 @@ async function readAll(response: Response, onProgress: (count: number) => void):
     onProgress(count);
   }
   return new Blob(chunks);
-}
-
-function save(file: Blob, name: string): void {
-  const link = Object.assign(document.createElement('a'), {
-    href: URL.createObjectURL(file),
-    download: name,
-  });
-  link.click();
-  // Some browsers read the address only after the click has returned.
-  setTimeout(() => URL.revokeObjectURL(link.href), 60_000);
 }

@@ -2,11 +2,12 @@
 import { useSignal } from '@preact/signals';
 import { useEffect } from 'preact/hooks';
 import { change } from '../route.ts';
-import { Skeleton } from '../shell/components.tsx';
+import { Button, IconButton, Skeleton } from '../shell/components.tsx';
 import { Icon } from '../shell/icon.tsx';
 import type { Span } from '../time.ts';
+import { useToggle } from '../toggle.ts';
 import { type Condition, isSameCondition, narrow } from '../traceql/conditions.ts';
-import { quote } from '../traceql/syntax.ts';
+import { escapeRegex, quote } from '../traceql/syntax.ts';
 import { useCached } from './cache.ts';
 import { FieldPicker, useFields } from './field-picker.tsx';
 import { commonFields, fieldsParameter, titleOf } from './fields.ts';
@@ -72,9 +73,9 @@ export function Facets(props: Props) {
               const isOn = conditions.some(each => isSameCondition(each, condition));
               const toggle = () => onChange((isOn ? removeCondition : addConditions)(selection, condition));
               return (
-                <button type="button" class="small" key={value} aria-pressed={isOn} onClick={toggle}>
+                <Button class="small" key={value} aria-pressed={isOn} onClick={toggle}>
                   &gt;{value}
-                </button>
+                </Button>
               );
             })}
           </fieldset>
@@ -90,27 +91,23 @@ export function Facets(props: Props) {
 
 function Facet(props: Props & { field: string; isOpen: boolean }) {
   const { field, onGroup } = props;
-  const isOpen = useSignal(props.isOpen);
+  const [isOpen, toggle] = useToggle(props.isOpen);
   const title = titleOf(field);
   return (
     <section class="facet" aria-label={title}>
       <header>
-        <button
-          type="button"
-          title={field}
-          aria-expanded={isOpen.value}
-          onClick={() => {
-            isOpen.value = !isOpen.value;
-          }}
-        >
-          <Icon name={isOpen.value ? 'down' : 'right'} />
+        <Button title={field} aria-expanded={isOpen} onClick={toggle}>
+          <Icon name={isOpen ? 'down' : 'right'} />
           <span class="cut">{title}</span>
-        </button>
-        <button type="button" class="icon small" title={`Chart by ${title}`} onClick={() => onGroup(field)}>
-          <Icon name="chart" />
-        </button>
+        </Button>
+        <IconButton
+          icon="chart"
+          class="icon small"
+          title={`Chart by ${title}`}
+          onClick={() => onGroup(field)}
+        />
       </header>
-      {isOpen.value && <Values {...props} />}
+      {isOpen && <Values {...props} />}
     </section>
   );
 }
@@ -136,9 +133,7 @@ function Values({ field, selection, range, box, onChange }: Props & { field: str
   const query = narrow(
     selectionQuery(own.reduce(removeCondition, selection)),
     ...(box ? durationsOf(box) : []),
-    ...(part.value
-      ? [`${field} =~ ${quote(`(?i).*${part.value.replace(/[\\^$.|?*+()[\]{}]/g, '\\$&')}.*`)}`]
-      : []),
+    ...(part.value ? [`${field} =~ ${quote(`(?i).*${escapeRegex(part.value)}.*`)}`] : []),
   );
   const estimate = mayEstimate(query);
   const { value, error, isStale } = useCached(['facet', field, query, box ?? range, estimate], abort =>
@@ -172,12 +167,7 @@ function Values({ field, selection, range, box, onChange }: Props & { field: str
         const excluded = { ...condition, operator: '!=' };
         return (
           <div key={condition.value} class={has(excluded) ? 'facet-value facet-excluded' : 'facet-value'}>
-            <button
-              type="button"
-              aria-pressed={has(condition)}
-              title={text}
-              onClick={() => toggle(condition, excluded)}
-            >
+            <Button aria-pressed={has(condition)} title={text} onClick={() => toggle(condition, excluded)}>
               <span class={field === 'status' && text === 'error' ? 'cut bad' : 'cut'}>
                 {text || '(empty)'}
               </span>{' '}
@@ -185,29 +175,26 @@ function Values({ field, selection, range, box, onChange }: Props & { field: str
                 {status && '≥ '}
                 {shownCount(count, isEstimate)}
               </small>
-            </button>
-            <button
-              type="button"
+            </Button>
+            <IconButton
+              icon={has(excluded) ? 'plus' : 'minus'}
               class="icon small"
               title={`${has(excluded) ? 'Include' : 'Exclude'} ${text}`}
               onClick={() => toggle(excluded, condition)}
-            >
-              <Icon name={has(excluded) ? 'plus' : 'minus'} />
-            </button>
+            />
           </div>
         );
       })}
       {values.length === 0 && <small class="facet-note">No values</small>}
       {values.length > shown.length && (
-        <button
-          type="button"
+        <Button
           class="facet-more small"
           onClick={() => {
             showsAll.value = true;
           }}
         >
           Show more
-        </button>
+        </Button>
       )}
       {showsAll.value && hasMore && <small class="facet-note">The {VALUES_MAX} most frequent values</small>}
       {status && (

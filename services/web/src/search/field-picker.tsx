@@ -2,6 +2,7 @@
 import { useId } from 'preact/hooks';
 import { useLoad } from '../load.ts';
 import { tenant } from '../route.ts';
+import { Datalist } from '../shell/components.tsx';
 import { fields } from '../traceql/complete.ts';
 import { fieldOfKey } from '../traceql/keys.ts';
 
@@ -27,11 +28,7 @@ export function FieldPicker({ label, onPick }: { label: string; onPick: (field: 
   return (
     <>
       <input class="field-picker" list={list} aria-label={label} placeholder={`${label}…`} onChange={pick} />
-      <datalist id={list}>
-        {known.map(field => (
-          <option key={field} value={field.replace(/^span\.(?=\w+[._][\w.]+$)/, '')} />
-        ))}
-      </datalist>
+      <Datalist id={list} values={known.map(field => field.replace(/^span\.(?=\w+[._][\w.]+$)/, ''))} />
     </>
   );
 }

@@ -1,9 +1,9 @@
 // The heatmap of durations over time: its data, and where a point of it lies.
-import { type Incomplete, textOf } from '../api.ts';
+import { attribute, type Incomplete, textOf } from '../api.ts';
 import type { RangeSeries } from '../generated/api.ts';
-import type { Span, Written } from '../time.ts';
+import type { Span } from '../time.ts';
 import { pipe } from '../traceql/syntax.ts';
-import { incompleteOf, labelOf, queryRange } from './metrics.ts';
+import { incompleteOf, queryRange } from './metrics.ts';
 
 /** A rectangle on the heatmap: times in milliseconds, durations in seconds. */
 export interface Box extends Span {
@@ -60,7 +60,7 @@ const ROWS_MAX = 40;
 
 /** The series of a histogram as a grid. The lowest row also has all smaller values, such as zero. */
 export function gridOf(series: RangeSeries[], range: Span, step: number): Heat {
-  const uppers = series.map(({ labels }) => Number(textOf(labelOf(labels, '__bucket'))));
+  const uppers = series.map(({ labels }) => Number(textOf(attribute(labels, '__bucket'))));
   const positive = uppers.filter(bound => bound > 0);
   const highest = positive.length > 0 ? Math.max(...positive) : 1;
   const lowest = Math.max(Math.min(highest, ...positive), highest / 2 ** (ROWS_MAX - 1));
@@ -148,11 +148,6 @@ const clamp = (share: number) => Math.min(1, Math.max(0, share));
 export function durationsOf({ low, high }: Box): string[] {
   const nanos = (seconds: number) => `${Math.round(seconds * 1e9)}ns`;
   return [...(low > 0 ? [`duration > ${nanos(low)}`] : []), `duration <= ${nanos(high)}`];
-}
-
-/** The times of a box as the time range of a page. */
-export function timeRangeOf({ from, to }: Box): Written {
-  return { from: new Date(from).toISOString(), to: new Date(to).toISOString() };
 }
 
 /** A box as it stands in a link. */

@@ -3,7 +3,7 @@ import { useSignal } from '@preact/signals';
 import { useEffect, useRef } from 'preact/hooks';
 import { axisLabel } from '../chart/axis.ts';
 import { type Exemplar, Overlay } from '../chart/overlay.tsx';
-import { useWidth } from '../chart/width.ts';
+import { penOf, useSize } from '../chart/size.ts';
 import { dark, zone } from '../settings.ts';
 import { countOf, partsOf } from '../time.ts';
 import { type Box, boxBetween, cornersOf, type Frame, type Heat, stepOf, ticksOf } from './heat.ts';
@@ -24,7 +24,7 @@ interface Props {
 }
 
 export function Heatmap({ heat, show, height = HEATMAP_HEIGHT, box, exemplars, onBox }: Props) {
-  const [holder, width] = useWidth();
+  const [holder, { width }] = useSize();
   const canvas = useRef<HTMLCanvasElement>(null);
   const drawn = useSignal<[number, number, number, number] | undefined>(undefined);
   const under = useSignal('');
@@ -109,12 +109,8 @@ function ordered([x1, y1, x2, y2]: [number, number, number, number]): [number, n
 }
 
 function draw(canvas: HTMLCanvasElement, heat: Heat, frame: Frame, show: Props['show']): void {
-  const scale = devicePixelRatio || 1;
-  canvas.width = Math.round(frame.width * scale);
-  canvas.height = Math.round(frame.height * scale);
-  const pen = canvas.getContext('2d');
+  const pen = penOf(canvas, frame.width, frame.height);
   if (!pen) return;
-  pen.scale(scale, scale);
   const style = getComputedStyle(canvas);
   const [faint, line] = [style.getPropertyValue('--faint'), style.getPropertyValue('--line')];
   const columns = heat.times.length;

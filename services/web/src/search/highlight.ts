@@ -1,6 +1,6 @@
 // Why a span matched: its excerpts and attributes, cut into the parts to mark and the rest.
 import { type KeyValue, textOf } from '../api.ts';
-import { nestedTokens, unquote } from '../traceql/syntax.ts';
+import { escapeRegex, nestedTokens, unquote } from '../traceql/syntax.ts';
 
 const HIGHLIGHT = 'clew.highlight';
 /** How much text stays before the first match, so that it is visible in a narrow column. */
@@ -51,7 +51,7 @@ function segmentsOf(text: string, [from, to]: [number, number], phrases: string[
   const characters = [...text];
   const marks = characters.map((_, at) => at >= from && at < to);
   for (const phrase of phrases.filter(each => each.length > 2)) {
-    for (const match of text.matchAll(new RegExp(phrase.replace(/[\\^$.|?*+()[\]{}]/g, '\\$&'), 'giu'))) {
+    for (const match of text.matchAll(new RegExp(escapeRegex(phrase), 'giu'))) {
       const start = [...text.slice(0, match.index)].length;
       marks.fill(true, start, start + [...match[0]].length);
     }

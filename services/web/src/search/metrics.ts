@@ -1,6 +1,6 @@
 // Requests for metrics, and the text of their values.
 
-import { type Incomplete, json, type KeyValue, seconds, textOf } from '../api.ts';
+import { type Incomplete, json, seconds, textOf } from '../api.ts';
 import { maxAge } from '../freshness.ts';
 import type { MetricsInstantResponse, MetricsRangeResponse } from '../generated/api.ts';
 import { place } from '../route.ts';
@@ -50,8 +50,6 @@ export function incompleteOf(...responses: Incomplete[]): Incomplete {
   const partial = responses.find(({ status }) => status === 'PARTIAL');
   return partial ? { status: 'PARTIAL', message: partial.message ?? '' } : {};
 }
-
-export const labelOf = (labels: KeyValue[], key: string) => labels.find(label => label.key === key)?.value;
 
 export interface ValueCount {
   text: string;

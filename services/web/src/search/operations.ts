@@ -1,6 +1,6 @@
 // Compares like with like: the slow, failed or boxed spans of an operation with its other spans. Across
 // operations, a comparison would only find that a request differs from a call to a cache.
-import { type Incomplete, textOf } from '../api.ts';
+import { attribute, type Incomplete, textOf } from '../api.ts';
 import type { InstantSeries } from '../generated/api.ts';
 import type { Span } from '../time.ts';
 import {
@@ -15,7 +15,7 @@ import {
 import { SERVICE_FIELD, splitHints } from '../traceql/syntax.ts';
 import { byImportance, type Differences, differencesOf } from './difference.ts';
 import { type Box, durationsOf } from './heat.ts';
-import { incompleteOf, labelOf, queryInstant, unweighted } from './metrics.ts';
+import { incompleteOf, queryInstant, unweighted } from './metrics.ts';
 
 export type Selection =
   | { kind: 'slow' | 'errors' }
@@ -53,12 +53,12 @@ const VALUES_MAX = 30;
 const QUANTILES = [0.25, 0.5, 0.75, 0.9, 0.95, 0.99];
 
 function operationOf({ labels }: InstantSeries): Operation {
-  const [service = '', name = '', kind = ''] = GROUP.map(field => textOf(labelOf(labels, field)));
+  const [service = '', name = '', kind = ''] = GROUP.map(field => textOf(attribute(labels, field)));
   return {
     service,
     name,
     kind,
-    conditions: GROUP.map(field => labelCondition(field, labelOf(labels, field))),
+    conditions: GROUP.map(field => labelCondition(field, attribute(labels, field))),
   };
 }
 

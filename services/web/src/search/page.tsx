@@ -2,9 +2,10 @@
 import { useRef } from 'preact/hooks';
 import { Refusal } from '../api.ts';
 import { change, href, place, type Query } from '../route.ts';
-import { Skeleton, Tabs } from '../shell/components.tsx';
+import { Button, Skeleton, Tabs } from '../shell/components.tsx';
 import { Copy } from '../shell/copy.tsx';
 import { Failure, ScopeNotice } from '../shell/notices.tsx';
+import { fixedRange } from '../time.ts';
 import { type Condition, groupConditions } from '../traceql/conditions.ts';
 import { Coloured, Editor } from '../traceql/editor.tsx';
 import { metricsCalls, withGrouping } from '../traceql/metrics.ts';
@@ -13,7 +14,7 @@ import { Charts } from './charts.tsx';
 import { Facets } from './facets.tsx';
 import { fieldsParameter } from './fields.ts';
 import { rangeOfMatches } from './found.ts';
-import { type Box, readBox, timeRangeOf } from './heat.ts';
+import { type Box, readBox } from './heat.ts';
 import { addConditions, EMPTY_INPUT, type SpanSelection, selectionText, useInput } from './input.ts';
 import { open } from './open.ts';
 import { loadMetrics } from './series.ts';
@@ -179,13 +180,9 @@ function Translation({ text, ran, note, box }: TranslationProps) {
         <Coloured query={ran} />
       </code>
       <Copy text={ran} title="Copy the TraceQL" />
-      <button
-        type="button"
-        class="small"
-        onClick={() => change({ q: ran, box: undefined, ...(box && timeRangeOf(box)) })}
-      >
+      <Button class="small" onClick={() => change({ q: ran, box: undefined, ...(box && fixedRange(box)) })}>
         Edit
-      </button>
+      </Button>
       {note && <span class="warn">{note}</span>}
     </section>
   );

@@ -1,16 +1,15 @@
 // The traces that a search found.
-import { textOf } from '../api.ts';
+import { attribute, textOf } from '../api.ts';
 import { serviceColour } from '../colours.ts';
 import type { MatchedSpan, MatchedTrace } from '../generated/api.ts';
 import { SERVICE_NAME } from '../generated/attributes.ts';
 import { change, href } from '../route.ts';
 import { dark } from '../settings.ts';
-import { Badge, ServiceName } from '../shell/components.tsx';
+import { Badge, Button, ServiceName } from '../shell/components.tsx';
 import { countOf, duration, exactCount } from '../time.ts';
 import { When } from '../when.tsx';
 import { type SearchRequest, type Sort, totalOf } from './found.ts';
 import { excerptsOf, phrasesOf } from './highlight.ts';
-import { labelOf } from './metrics.ts';
 
 const SERVICES_SHOWN = 8;
 /** Attributes that a row shows in another form. */
@@ -22,14 +21,13 @@ export function Results({ traces, request }: { traces: MatchedTrace[]; request: 
   const phrases = phrasesOf(query);
   const sortable = (key: Sort, title: string, kind = '') => (
     <th class={kind} aria-sort={sort !== key ? undefined : order === 'asc' ? 'ascending' : 'descending'}>
-      <button
-        type="button"
+      <Button
         onClick={() =>
           change({ sort: key, order: sort === key && order === 'desc' ? 'asc' : undefined, limit: undefined })
         }
       >
         {title}
-      </button>
+      </Button>
     </th>
   );
   return (
@@ -119,7 +117,7 @@ function Match(props: { span: MatchedSpan; isRoot: boolean; matched: number; phr
     ...(isRoot
       ? []
       : [
-          `${textOf(labelOf(attributes, SERVICE_NAME))} ${span.name ?? ''}`,
+          `${textOf(attribute(attributes, SERVICE_NAME))} ${span.name ?? ''}`,
           duration(Number(span.durationNanos ?? 0)),
         ]),
     ...plain.map(({ field, segments }) => `${field}=${segments[0]?.text ?? ''}`),

@@ -1,12 +1,12 @@
 // The values of a metrics query over the whole range, one row for each group.
 import { useSignal } from '@preact/signals';
-import { type KeyValue, textOf } from '../api.ts';
+import { attribute, type KeyValue, textOf } from '../api.ts';
 import { change } from '../route.ts';
-import { Card } from '../shell/components.tsx';
+import { Button, Card } from '../shell/components.tsx';
 import { exactCount } from '../time.ts';
 import { fieldUnit, metricsCalls, type Unit } from '../traceql/metrics.ts';
 import { titleOf } from './fields.ts';
-import { FORMATS, labelOf } from './metrics.ts';
+import { FORMATS } from './metrics.ts';
 import { type Group, type MetricsResult, VALUE } from './series.ts';
 
 const PAGE_SIZE = 50;
@@ -40,7 +40,7 @@ export function SeriesTable({ class: extra, result, groups, colours, column, onl
   const isCompare = call?.name === 'compare';
   const keys = [...new Set(groups.flatMap(({ labels }) => labels.map(({ key }) => key)))];
   const labelText = (labels: KeyValue[], key: string) => {
-    const text = textOf(labelOf(labels, key) ?? { stringValue: 'nil' });
+    const text = textOf(attribute(labels, key) ?? { stringValue: 'nil' });
     if (key === '__bucket') return FORMATS[fieldUnit(call?.field)](Number(text));
     return text === 'nil' ? '(none)' : text || '(empty)';
   };
@@ -65,9 +65,7 @@ export function SeriesTable({ class: extra, result, groups, colours, column, onl
                 aria-sort={columns.length > 1 && each === column ? 'descending' : undefined}
               >
                 {columns.length > 1 ? (
-                  <button type="button" onClick={() => change({ column: each }, true)}>
-                    {each}
-                  </button>
+                  <Button onClick={() => change({ column: each }, true)}>{each}</Button>
                 ) : (
                   (each === VALUE && HEADINGS[unit]) || each
                 )}
@@ -86,15 +84,14 @@ export function SeriesTable({ class: extra, result, groups, colours, column, onl
               <tr key={key}>
                 <td class="series-label cut" title={first}>
                   {canIsolate ? (
-                    <button
-                      type="button"
+                    <Button
                       title={key === only ? 'Draw all series' : `Draw only ${first}`}
                       aria-pressed={key === only}
                       onClick={() => change({ series: key === only ? undefined : key }, true)}
                     >
                       <i class="chart-key" style={{ background: colours.get(key) ?? 'var(--line)' }} />
                       <span class="cut">{first}</span>
-                    </button>
+                    </Button>
                   ) : (
                     first
                   )}
@@ -121,14 +118,13 @@ export function SeriesTable({ class: extra, result, groups, colours, column, onl
       </table>
       {groups.length > shown.value && (
         <footer class="search-footer">
-          <button
-            type="button"
+          <Button
             onClick={() => {
               shown.value += 4 * PAGE_SIZE;
             }}
           >
             Show more of {exactCount(groups.length)}
-          </button>
+          </Button>
         </footer>
       )}
     </Card>

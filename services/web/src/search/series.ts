@@ -1,11 +1,11 @@
 // The result of a metrics query as rows of a table, each with its values over time.
-import { type Incomplete, type KeyValue, Refusal, textOf } from '../api.ts';
+import { attribute, type Incomplete, type KeyValue, Refusal, textOf } from '../api.ts';
 import type { InstantSeries, RangeSeries, SeriesExemplar } from '../generated/api.ts';
 import type { Span } from '../time.ts';
 import { expressionOf, groupConditions } from '../traceql/conditions.ts';
 import { metricsCalls, type Unit, unitOf, withFilter, withTopk } from '../traceql/metrics.ts';
 import { stepOf } from './heat.ts';
-import { incompleteOf, labelOf, queryInstant, queryRange } from './metrics.ts';
+import { incompleteOf, queryInstant, queryRange } from './metrics.ts';
 
 /** The series that have the same labels, apart from their quantile. */
 export interface Group {
@@ -102,9 +102,9 @@ export function drawnQuery(query: string, instant: InstantSeries[], only: string
 }
 
 function columnOf(labels: KeyValue[]): string {
-  const side = COMPARE_COLUMNS.get(textOf(labelOf(labels, '__meta_type')));
+  const side = COMPARE_COLUMNS.get(textOf(attribute(labels, '__meta_type')));
   if (side) return side;
-  const quantile = labelOf(labels, 'p');
+  const quantile = attribute(labels, 'p');
   return quantile ? `p${Number((Number(textOf(quantile)) * 100).toPrecision(8))}` : VALUE;
 }
 

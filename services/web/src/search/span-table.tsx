@@ -1,17 +1,16 @@
 // The result of a search as a table of spans, sorted by their duration, with columns of the viewer's choice.
-import { change, href, place } from '../route.ts';
-import { Card, ServiceName, Skeleton } from '../shell/components.tsx';
+import { change, countParameter, href, place } from '../route.ts';
+import { Button, Card, ServiceName, Skeleton } from '../shell/components.tsx';
 import { Icon } from '../shell/icon.tsx';
 import { Empty, Failure, Lacking } from '../shell/notices.tsx';
 import { countOf, duration, type Span } from '../time.ts';
 import { pipe, SERVICE_FIELD } from '../traceql/syntax.ts';
 import { When } from '../when.tsx';
 import { useCached } from './cache.ts';
-import { Export } from './export.tsx';
 import { FieldPicker } from './field-picker.tsx';
 import { fieldsParameter, titleOf } from './fields.ts';
 import { cellText, loadSpans, type SpanRow } from './spans.ts';
-import { BackToRange, searchesEverything } from './traces.tsx';
+import { ListActions, searchesEverything } from './traces.tsx';
 
 const DEFAULT_COLUMNS = [SERVICE_FIELD, 'name', 'status'];
 const PAGE_SIZE = 50;
@@ -21,7 +20,7 @@ export function SpanTable({ query, range }: { query: string; range: Span }) {
   const [parameters, allTime] = [place.value.query, searchesEverything()];
   const columns = [...new Set(fieldsParameter('columns', DEFAULT_COLUMNS))];
   const order = parameters.get('order') === 'asc' ? 'asc' : 'desc';
-  const limit = Math.min(LIMIT_MAX, Math.max(1, Math.floor(Number(parameters.get('limit'))) || PAGE_SIZE));
+  const limit = countParameter('limit', PAGE_SIZE, LIMIT_MAX);
   const { value, error, loading, isStale } = useCached(
     ['spans', query, allTime || range, order, columns, limit],
     abort => loadSpans({ query, range, order, allTime }, columns, limit, abort),
@@ -35,13 +34,10 @@ export function SpanTable({ query, range }: { query: string; range: Span }) {
       title={allTime ? 'Spans of any time' : 'Spans'}
       hint={!error && <span role="status">{loading ? 'Searching…' : status}</span>}
       actions={
-        <>
-          {allTime && <BackToRange />}
-          <Export
-            query={columns.length > 0 ? pipe(query, `select(${columns.join(', ')})`) : query}
-            range={allTime ? undefined : range}
-          />
-        </>
+        <ListActions
+          query={columns.length > 0 ? pipe(query, `select(${columns.join(', ')})`) : query}
+          range={allTime ? undefined : range}
+        />
       }
       flush
     >
@@ -55,12 +51,11 @@ export function SpanTable({ query, range }: { query: string; range: Span }) {
             <thead>
               <tr>
                 <th class="number" aria-sort={order === 'asc' ? 'ascending' : 'descending'}>
-                  <button
-                    type="button"
+                  <Button
                     onClick={() => change({ order: order === 'asc' ? undefined : 'asc', limit: undefined })}
                   >
                     Duration
-                  </button>
+                  </Button>
                 </th>
                 {columns.map(field => (
                   <th key={field} class="cut" title={field}>
@@ -81,9 +76,7 @@ export function SpanTable({ query, range }: { query: string; range: Span }) {
       {value?.hasMore && !isStale && (
         <footer class="search-footer">
           {rows.length === limit && limit < LIMIT_MAX ? (
-            <button type="button" onClick={() => change({ limit: String(limit + PAGE_SIZE) }, true)}>
-              Show more
-            </button>
+            <Button onClick={() => change({ limit: String(limit + PAGE_SIZE) }, true)}>Show more</Button>
           ) : (
             <small>
               The table ends after {LIMIT_MAX} spans, or where one trace has too many. Narrow the search, or
@@ -103,8 +96,7 @@ function ColumnChoice({ columns }: { columns: string[] }) {
     <fieldset class="toolbar span-columns" aria-label="Columns">
       <span class="faint">Columns</span>
       {columns.map(field => (
-        <button
-          type="button"
+        <Button
           class="small"
           key={field}
           title={`Remove ${field}`}
@@ -112,7 +104,7 @@ function ColumnChoice({ columns }: { columns: string[] }) {
         >
           <span class="cut">{titleOf(field)}</span>
           <Icon name="close" />
-        </button>
+        </Button>
       ))}
       <FieldPicker label="Add a column" onPick={field => choose([...columns, field])} />
     </fieldset>

@@ -1,11 +1,11 @@
 // The slowest or fastest spans of a search. They are all in the traces that rank first by their spans.
-import { distinctTraces, type Incomplete, inParts, json, seconds, textOf } from '../api.ts';
+import { attribute, distinctTraces, type Incomplete, inParts, json, seconds, textOf } from '../api.ts';
 import type { MatchedSpan, MatchedTrace, SearchResponse } from '../generated/api.ts';
 import { scopeQuery } from '../scope.ts';
 import { duration, type Span } from '../time.ts';
 import { isComplete, pipe } from '../traceql/syntax.ts';
 import type { SearchRequest } from './found.ts';
-import { incompleteOf, labelOf } from './metrics.ts';
+import { incompleteOf } from './metrics.ts';
 
 /** The default of `querier.query.spans_per_spanset_max`. */
 const SPANS_PER_TRACE_MAX = 100;
@@ -81,5 +81,5 @@ export function cellText(row: SpanRow, field: string): string {
   const key = field
     .replace(/^(parent\.)?(span|resource|event|link|instrumentation)?\.|^span:(?=status|kind)/, '$1')
     .replace(/\\(.)|"/g, '$1');
-  return textOf(labelOf(row.span.attributes ?? [], key));
+  return textOf(attribute(row.span.attributes ?? [], key));
 }

@@ -1,12 +1,12 @@
 // The result of a search as traces: the heatmap, what sets some spans apart, and the list.
 import { useRef } from 'preact/hooks';
 import type { SearchResponse } from '../generated/api.ts';
-import { change, href, place, setRange, written as writtenRange } from '../route.ts';
+import { change, countParameter, href, place, setRange, written as writtenRange } from '../route.ts';
 import { zone } from '../settings.ts';
-import { Card, Skeleton } from '../shell/components.tsx';
+import { Button, Card, IconButton, Skeleton } from '../shell/components.tsx';
 import { Icon } from '../shell/icon.tsx';
 import { Empty, Failure, Lacking } from '../shell/notices.tsx';
-import { countOf, partsOf, type Span } from '../time.ts';
+import { countOf, fixedRange, partsOf, type Span } from '../time.ts';
 import { type Condition, narrow } from '../traceql/conditions.ts';
 import { suggestNames } from '../traceql/keys.ts';
 import { isComplete, pipe, quote, SERVICE_FIELD } from '../traceql/syntax.ts';
@@ -14,7 +14,7 @@ import { type Cached, requestKey, useCached } from './cache.ts';
 import { ComparisonCard } from './comparison.tsx';
 import { Export } from './export.tsx';
 import { type FoundTraces, type SearchRequest, SORTS, search } from './found.ts';
-import { type Box, durationsOf, heatOf, ROOT_SPANS, timeRangeOf, written } from './heat.ts';
+import { type Box, durationsOf, heatOf, ROOT_SPANS, written } from './heat.ts';
 import { HEATMAP_HEIGHT, Heatmap } from './heatmap.tsx';
 import { acrossSpans, type Input } from './input.ts';
 import { FORMATS, mayEstimate, queryInstant, shownCount, unweighted } from './metrics.ts';
@@ -38,11 +38,13 @@ export function searchesEverything(): boolean {
   return Boolean(query.get('q')) && query.get('everywhere') === query.get('q');
 }
 
-export function BackToRange() {
+/** Without a range, the list is of everything that is stored. */
+export function ListActions({ query, range }: { query: string; range: Span | undefined }) {
   return (
-    <button type="button" onClick={() => change({ everywhere: undefined })}>
-      Back to the time range
-    </button>
+    <>
+      {!range && <Button onClick={() => change({ everywhere: undefined })}>Back to the time range</Button>}
+      <Export query={query} range={range} />
+    </>
   );
 }
 
@@ -61,7 +63,7 @@ export function useTraceSearch(
     order: parameters.get('order') === 'asc' ? 'asc' : 'desc',
     ...(!box && searchesEverything() && { allTime: true }),
   };
-  const limit = Math.min(LIMIT_MAX, Math.max(1, Math.floor(Number(parameters.get('limit'))) || PAGE_SIZE));
+  const limit = countParameter('limit', PAGE_SIZE, LIMIT_MAX);
   // An error in an unfinished query would otherwise be about the added stage.
   const sent = isComplete(request.query)
     ? pipe(request.query, `select(${SERVICE_FIELD}, name, statusMessage)`)
@@ -95,13 +97,16 @@ export function Traces({ input, range, box, found, onFilter }: Props) {
   }
   if (found.request.allTime) return <List found={found} />;
   const actions = box ? (
-    <a href={href('diagnose', { q: query || undefined, ...timeRangeOf(box) })}>What changed at that time?</a>
+    <a href={href('diagnose', { q: query || undefined, ...fixedRange(box) })}>What changed at that time?</a>
   ) : (
     <>
       {about === 'errors' && <a href={href('errors')}>Errors by cause</a>}
-      <button type="button" class="icon small" title="Close" onClick={() => change({ about: undefined })}>
-        <Icon name="close" />
-      </button>
+      <IconButton
+        icon="close"
+        class="icon small"
+        title="Close"
+        onClick={() => change({ about: undefined })}
+      />
     </>
   );
   const selection: Selection | undefined = box ? { kind: 'box', box } : about && { kind: about };
@@ -132,21 +137,20 @@ function Durations({
   const onBox = (next: Box | undefined) =>
     change({ box: next && written(next), about: undefined, limit: undefined });
   const question = (key: string, title: string) => (
-    <button
-      type="button"
+    <Button
       class="small"
       aria-pressed={about === key}
       onClick={() => change({ about: about === key ? undefined : key, box: undefined })}
     >
       {title}
-    </button>
+    </Button>
   );
   const clock = (time: number) => partsOf(time, zone.value === 'utc').time;
   const hint = box ? (
-    <button type="button" class="small" aria-pressed title="Clear the box" onClick={() => onBox(undefined)}>
+    <Button class="small" aria-pressed title="Clear the box" onClick={() => onBox(undefined)}>
       {FORMATS.seconds(box.low)} to {FORMATS.seconds(box.high)}, {clock(box.from)} to {clock(box.to)}
       <Icon name="close" />
-    </button>
+    </Button>
   ) : (
     <span class="wide">
       of {query ? 'matching' : 'root'} spans{heat.value?.isEstimate && ', estimated'}. Draw a box to filter
@@ -156,14 +160,13 @@ function Durations({
   const actions = (
     <>
       {heat.value?.isEstimate && (
-        <button
-          type="button"
+        <Button
           class="small"
           title="Reads all spans of the time range, for the filters too"
           onClick={() => change({ exact: '1' })}
         >
           Count exactly
-        </button>
+        </Button>
       )}
       {question('slow', 'What is slow?')}
       {question('errors', 'What fails?')}
@@ -213,12 +216,7 @@ function List({ found }: { found: TraceSearch }) {
     <Card
       title={allTime ? 'Traces of any time' : 'Traces'}
       hint={<span role="status">{status.filter(Boolean).join(' · ')}</span>}
-      actions={
-        <>
-          {allTime && <BackToRange />}
-          <Export query={query} range={allTime ? undefined : range} />
-        </>
-      }
+      actions={<ListActions query={query} range={allTime ? undefined : range} />}
       flush
     >
       <Lacking of={value} />
@@ -232,12 +230,9 @@ function List({ found }: { found: TraceSearch }) {
       {hasMore && !isStale && !error && (
         <footer class="search-footer">
           {limit < LIMIT_MAX ? (
-            <button
-              type="button"
-              onClick={() => loading || change({ limit: String(limit + PAGE_SIZE) }, true)}
-            >
+            <Button onClick={() => loading || change({ limit: String(limit + PAGE_SIZE) }, true)}>
               {loading ? 'Loading…' : 'Show more'}
-            </button>
+            </Button>
           ) : (
             <small>The list ends here. Narrow the search, or export all of it.</small>
           )}
@@ -284,24 +279,14 @@ function NoTraces({
         </p>
         <div class="toolbar">
           {!allTime && range.to - range.from < WEEK && writtenRange.value.to === 'now' && (
-            <button type="button" onClick={() => setRange({ from: 'now-7d', to: 'now' })}>
-              Search the last 7 days
-            </button>
+            <Button onClick={() => setRange({ from: 'now-7d', to: 'now' })}>Search the last 7 days</Button>
           )}
           {!allTime && query !== '' && (
-            <button type="button" onClick={() => change({ everywhere: text })}>
-              Search everything stored
-            </button>
+            <Button onClick={() => change({ everywhere: text })}>Search everything stored</Button>
           )}
-          {wider && (
-            <button type="button" onClick={() => change({ q: wider })}>
-              Look on all spans of each trace
-            </button>
-          )}
+          {wider && <Button onClick={() => change({ q: wider })}>Look on all spans of each trace</Button>}
           {mayBeMessage && (
-            <button type="button" onClick={() => change({ q: quote(text) })}>
-              Search for exactly this text
-            </button>
+            <Button onClick={() => change({ q: quote(text) })}>Search for exactly this text</Button>
           )}
         </div>
       </Empty>

@@ -5,6 +5,7 @@ import type { ProcessInfo, SearchResponse } from '../generated/api.ts';
 import { useLoad, useRefresh } from '../load.ts';
 import { change, environment, namespace, span, tenant, written } from '../route.ts';
 import { expiredUntil } from '../scope.ts';
+import { Button } from '../shell/components.tsx';
 import { Copy } from '../shell/copy.tsx';
 import { Empty, Failure } from '../shell/notices.tsx';
 import { Since } from '../when.tsx';
@@ -57,13 +58,9 @@ function NoTraces({ newestAt }: { newestAt: number }) {
         {hasStopped && ' Either the services are down, or their spans do not reach Clew.'}
         {newestAt > Date.now() + AHEAD_MAX && ' That is in the future: check the clock of its sender.'}
       </p>
-      <button
-        type="button"
-        class="primary"
-        onClick={() => change({ from: iso(newestAt - 36e5), to: iso(newestAt + 6e5) })}
-      >
+      <Button class="primary" onClick={() => change({ from: iso(newestAt - 36e5), to: iso(newestAt + 6e5) })}>
         Show the last hour with traces
-      </button>
+      </Button>
     </Empty>
   );
 }

@@ -6,7 +6,7 @@ import { formatLatency } from '../map/format.ts';
 import { errorRateOf } from '../map/graph.ts';
 import { NodeName } from '../map/node-name.tsx';
 import { change, figureHref, place } from '../route.ts';
-import { Card } from '../shell/components.tsx';
+import { Button, Card } from '../shell/components.tsx';
 import { exactCount, formatRate } from '../time.ts';
 import { allOf } from '../traceql/syntax.ts';
 import { figureOf, type Subject } from './subject.ts';
@@ -81,9 +81,9 @@ export function BreakdownCard(props: Props) {
                   class={column === 'p50' ? 'number wide' : 'number'}
                   aria-sort={column === order ? 'descending' : undefined}
                 >
-                  <button type="button" onClick={() => change({ [parameter]: column }, true)}>
+                  <Button onClick={() => change({ [parameter]: column }, true)}>
                     {COLUMNS[column].title}
-                  </button>
+                  </Button>
                 </th>
               ))}
             </tr>

@@ -1,8 +1,8 @@
 // The errors that began in a service, or in calls to a server that sends no spans.
 import { loadErrorGroups } from '../errors/groups.ts';
-import { GroupDetails, GroupSummary } from '../errors/page.tsx';
+import { GroupList } from '../errors/page.tsx';
 import { useLoad } from '../load.ts';
-import { href, place } from '../route.ts';
+import { href } from '../route.ts';
 import { Card } from '../shell/components.tsx';
 import { exactScope, linkScope, nameParameter, type Subject } from './subject.ts';
 import { LoadState, useRowLimit } from './table.tsx';
@@ -15,7 +15,6 @@ export function ErrorGroupsCard({ subject }: { subject: Subject }) {
   const found = load.value;
   const groups = found?.groups ?? [];
   const [shown, more] = useRowLimit(groups);
-  const open = place.value.query.get('group');
   return (
     <Card
       title="Error groups"
@@ -25,16 +24,7 @@ export function ErrorGroupsCard({ subject }: { subject: Subject }) {
       flush
     >
       <LoadState load={load} none={groups.length === 0 && 'No error began here in this time range.'} />
-      {found && (
-        <ul class="item-list">
-          {shown.map(group => (
-            <li key={group.id}>
-              <GroupSummary group={group} found={found} isOpen={group.id === open} />
-              {group.id === open && <GroupDetails group={group} found={found} />}
-            </li>
-          ))}
-        </ul>
-      )}
+      {found && <GroupList groups={shown} found={found} />}
       {more}
     </Card>
   );

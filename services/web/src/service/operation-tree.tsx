@@ -4,7 +4,7 @@ import type { OperationNode, OperationTreeResponse, RequestSample } from '../gen
 import { useLoad } from '../load.ts';
 import { change, figureHref, place, serviceHref } from '../route.ts';
 import { environmentOf } from '../scope.ts';
-import { Card, ServiceName } from '../shell/components.tsx';
+import { Button, Card, optionsOf, ServiceName } from '../shell/components.tsx';
 import { duration, exactCount, percent } from '../time.ts';
 import { allOf, equals, ofService } from '../traceql/syntax.ts';
 import { exactScope, figureOf, nameParameter, type Subject } from './subject.ts';
@@ -56,13 +56,9 @@ function Controls({ subject: { operations = [] }, operation }: { subject: Subjec
   const toggle = (parameter: string, label: string) => {
     const isOn = place.value.query.has(parameter);
     return (
-      <button
-        type="button"
-        aria-pressed={isOn}
-        onClick={() => change({ [parameter]: isOn ? undefined : 'true' }, true)}
-      >
+      <Button aria-pressed={isOn} onClick={() => change({ [parameter]: isOn ? undefined : 'true' }, true)}>
         {label}
-      </button>
+      </Button>
     );
   };
   return (
@@ -74,11 +70,7 @@ function Controls({ subject: { operations = [] }, operation }: { subject: Subjec
           value={operation}
           onChange={event => change({ endpoint: event.currentTarget.value }, true)}
         >
-          {operations.map(({ name }) => (
-            <option key={name} value={name}>
-              {name}
-            </option>
-          ))}
+          {optionsOf(operations.map(({ name }) => name))}
         </select>
       )}
       <div class="segmented">

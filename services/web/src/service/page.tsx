@@ -17,8 +17,8 @@ import {
 import { MuteButton } from '../mutes/button.tsx';
 import { change, figureHref, href, place, scopeKey, setRange } from '../route.ts';
 import { serviceLabel } from '../scope.ts';
-import { Card, PageHeader, Skeleton, Tabs } from '../shell/components.tsx';
-import { Empty, EstimateNotice, Failure, Lacking } from '../shell/notices.tsx';
+import { Button, Card, PageHeader, SkeletonCard, Tabs } from '../shell/components.tsx';
+import { EmptyCard, EstimateNotice, Failure, Lacking } from '../shell/notices.tsx';
 import type { Span } from '../time.ts';
 import { LogsButton } from '../trace/logs-button.tsx';
 import { equals, ofService } from '../traceql/syntax.ts';
@@ -74,22 +74,14 @@ function NamedPage({ name, kind }: { name: string; kind: NodeKind | undefined })
       {node && namesakes.length > 1 && <Namesakes nodes={namesakes} selected={node} />}
       <Lacking of={found} />
       <EstimateNotice when={found?.estimated} />
-      {!error && !found && (
-        <Card>
-          <Skeleton height={220} />
-        </Card>
-      )}
+      {!error && !found && <SkeletonCard height={220} />}
       {found && !subject && (
-        <Card>
-          <Empty title="Nothing of this name in this time range">
-            <p class="faint">{found.suggestion}</p>
-            {range.to - range.from < DAY_MS && (
-              <button type="button" onClick={() => setRange({ from: 'now-24h', to: 'now' })}>
-                Show the last 24 hours
-              </button>
-            )}
-          </Empty>
-        </Card>
+        <EmptyCard title="Nothing of this name in this time range">
+          <p class="faint">{found.suggestion}</p>
+          {range.to - range.from < DAY_MS && (
+            <Button onClick={() => setRange({ from: 'now-24h', to: 'now' })}>Show the last 24 hours</Button>
+          )}
+        </EmptyCard>
       )}
       {subject && <Sections key={subject.id} subject={subject} />}
     </div>

@@ -4,6 +4,7 @@ import { formatMillis } from '../map/format.ts';
 import { errorRateOf } from '../map/graph.ts';
 import { change, figureHref, place } from '../route.ts';
 import { Badge, Card } from '../shell/components.tsx';
+import { Table } from '../shell/table.tsx';
 import { percent, short } from '../time.ts';
 import { Since } from '../when.tsx';
 import { badgeOf } from './releases.ts';
@@ -64,47 +65,45 @@ export function ReleaseCard({ releases }: { releases: ComparedRelease[] }) {
   return (
     <Card title={`Release ${labelOf(release)}`} hint={hint} actions={picker} flush>
       {operations.length > 0 && (
-        <table class="service-table service-release">
-          <thead>
-            <tr>
-              <th>Operation</th>
-              <th class="number wide">Compared requests</th>
-              <th class="number">Errors</th>
-              <th class="number">p50</th>
-              <th class="number">p99</th>
+        <Table
+          class="service-table service-release"
+          columns={[
+            'Operation',
+            ['Compared requests', 'number wide'],
+            ['Errors', 'number'],
+            ['p50', 'number'],
+            ['p99', 'number'],
+          ]}
+        >
+          {operations.map(({ operation, verdict, old, new: current, spans }) => (
+            <tr key={operation}>
+              <td>
+                {spans ? (
+                  <a class="service-label" href={figureHref(spans)} title={operation}>
+                    {operation}
+                  </a>
+                ) : (
+                  <span class="service-label" title={operation}>
+                    {operation}
+                  </span>
+                )}
+              </td>
+              {/* The periods differ in length, so this is no change of traffic. */}
+              <td class="number wide faint">
+                {short(old.requests)} and {short(current.requests)}
+              </td>
+              <td class="number">
+                <ErrorChange from={old} to={current} isWorse={verdict === 'more_errors'} />
+              </td>
+              <td class="number">
+                <LatencyChange from={old.p50_ms} to={current.p50_ms} isWorse={verdict === 'slower'} />
+              </td>
+              <td class="number">
+                <LatencyChange from={old.p99_ms} to={current.p99_ms} isWorse={verdict === 'slower'} />
+              </td>
             </tr>
-          </thead>
-          <tbody>
-            {operations.map(({ operation, verdict, old, new: current, spans }) => (
-              <tr key={operation}>
-                <td>
-                  {spans ? (
-                    <a class="service-label" href={figureHref(spans)} title={operation}>
-                      {operation}
-                    </a>
-                  ) : (
-                    <span class="service-label" title={operation}>
-                      {operation}
-                    </span>
-                  )}
-                </td>
-                {/* The periods differ in length, so this is no change of traffic. */}
-                <td class="number wide faint">
-                  {short(old.requests)} and {short(current.requests)}
-                </td>
-                <td class="number">
-                  <ErrorChange from={old} to={current} isWorse={verdict === 'more_errors'} />
-                </td>
-                <td class="number">
-                  <LatencyChange from={old.p50_ms} to={current.p50_ms} isWorse={verdict === 'slower'} />
-                </td>
-                <td class="number">
-                  <LatencyChange from={old.p99_ms} to={current.p99_ms} isWorse={verdict === 'slower'} />
-                </td>
-              </tr>
-            ))}
-          </tbody>
-        </table>
+          ))}
+        </Table>
       )}
       {more}
     </Card>

@@ -3,6 +3,7 @@ import type { RequestHealth } from '../generated/api.ts';
 import { useLoad } from '../load.ts';
 import { isFailing } from '../map/graph.ts';
 import { change, place } from '../route.ts';
+import { Button } from '../shell/components.tsx';
 import { BreakdownCard } from './breakdown.tsx';
 import { GROUPS_MAX, loadStatements, type Statement } from './statements.ts';
 import { countedRange, countInUnit, type Subject } from './subject.ts';
@@ -41,9 +42,9 @@ export function StatementsCard({ subject }: { subject: Subject }) {
       {isWanted ? (
         <LoadState load={load} none={groups.length === 0 && 'None in this time range.'} />
       ) : (
-        <button type="button" class="service-more" onClick={() => change({ statements: 'all' }, true)}>
+        <Button class="service-more" onClick={() => change({ statements: 'all' }, true)}>
           Read the statements of {countInUnit(requests, unit)}
-        </button>
+        </Button>
       )}
     </BreakdownCard>
   );

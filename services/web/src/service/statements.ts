@@ -1,8 +1,8 @@
 // Rate, errors and latency of the statements of a database. Rollups lack statements, so these come from spans.
-import { type Incomplete, type KeyValue, textOf } from '../api.ts';
+import { attribute, type Incomplete, type KeyValue, textOf } from '../api.ts';
 import type { InstantSeries } from '../generated/api.ts';
 import { STATEMENT } from '../generated/attributes.ts';
-import { incompleteOf, labelOf, queryInstant } from '../search/metrics.ts';
+import { incompleteOf, queryInstant } from '../search/metrics.ts';
 import type { Span } from '../time.ts';
 import { allOf, anyOf, equals, escapeRegex, innermostCalls, inScope, quote } from '../traceql/syntax.ts';
 import type { Group } from './breakdown.tsx';
@@ -26,7 +26,7 @@ const FIELDS = [...inScope('span', STATEMENT), 'name'];
 const BY = ` by (${FIELDS.join(', ')})`;
 const QUANTILES = 'quantile_over_time(duration, .5, .99)';
 
-const quantileOf = ({ labels }: { labels: KeyValue[] }) => Number(textOf(labelOf(labels, 'p')));
+const quantileOf = ({ labels }: { labels: KeyValue[] }) => Number(textOf(attribute(labels, 'p')));
 
 /** A long value, such as a statement, is matched by its start. */
 function conditionOf(field: string, value: string): string {
@@ -36,7 +36,7 @@ function conditionOf(field: string, value: string): string {
 }
 
 function identify({ labels }: InstantSeries): Pick<Group, 'key' | 'name' | 'condition'> {
-  const values = FIELDS.map(field => textOf(labelOf(labels, field)));
+  const values = FIELDS.map(field => textOf(attribute(labels, field)));
   // If all fields are missing, the server writes `nil` for the first.
   const at = values.findIndex(value => value !== '' && value !== 'nil');
   const [field, name = ''] = [FIELDS[at], values[at]];
@@ -69,7 +69,7 @@ async function loadGroups(select: Selector, wanted: string, range: Span, signal:
   const [p50, p99] = [0.5, 0.99].map(p => byKey(quantiles.series.filter(each => quantileOf(each) === p)));
   const groups = requests.series.map((series): Statement => {
     const group = identify(series);
-    const operation = textOf(labelOf(series.labels, 'name'));
+    const operation = textOf(attribute(series.labels, 'name'));
     return {
       ...group,
       // An outer layer has the same statement, under another name.

@@ -4,7 +4,7 @@ import type { ComponentChildren } from 'preact';
 import type { Incomplete } from '../api.ts';
 import type { Loaded } from '../load.ts';
 import { errorRateOf } from '../map/graph.ts';
-import { Skeleton } from '../shell/components.tsx';
+import { Button, Skeleton } from '../shell/components.tsx';
 import { Failure, Lacking } from '../shell/notices.tsx';
 import { exactCount, percent } from '../time.ts';
 
@@ -19,11 +19,11 @@ export function useRowLimit<T>(rows: T[], firstRows = FIRST_ROWS): [T[], Compone
     limit.value += MORE_ROWS;
   };
   const button = hidden > 0 && (
-    <button type="button" class="service-more" onClick={showMore}>
+    <Button class="service-more" onClick={showMore}>
       {hidden > MORE_ROWS
         ? `Show ${MORE_ROWS} of ${exactCount(hidden)} more rows`
         : `Show all ${rows.length}`}
-    </button>
+    </Button>
   );
   return [rows.slice(0, limit.value), button];
 }

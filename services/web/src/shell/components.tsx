@@ -1,10 +1,12 @@
 // Building blocks of every page. Their styles are in style/components.css.
-import type { ComponentChildren } from 'preact';
+import type { Signal } from '@preact/signals';
+import type { ComponentChildren, ComponentProps } from 'preact';
 import { serviceColour } from '../colours.ts';
-import type { ScopeLabels } from '../generated/api.ts';
-import { serviceHref } from '../route.ts';
+import type { LinkedCount, ScopeLabels } from '../generated/api.ts';
+import { figureHref, serviceHref } from '../route.ts';
 import { serviceLabel } from '../scope.ts';
 import { dark } from '../settings.ts';
+import { Icon, type IconName } from './icon.tsx';
 
 /** What a colour says: failing, worth a look, healthy, or merely notable. */
 export type Tone = 'bad' | 'warn' | 'good' | 'info' | 'neutral';
@@ -90,6 +92,74 @@ export function Fact({ label, children }: { label: string; children: ComponentCh
   );
 }
 
+/** A button that does not submit the form around it. */
+export function Button(props: ComponentProps<'button'>) {
+  return <button type="button" {...props} />;
+}
+
+export function IconButton({ icon, ...props }: ComponentProps<'button'> & { icon: IconName }) {
+  return (
+    <Button {...props}>
+      <Icon name={icon} />
+    </Button>
+  );
+}
+
+interface SegmentedProps<T extends string> {
+  /** The label of each value. */
+  options: Record<T, string>;
+  selected: string;
+  onSelect: (value: T) => void;
+}
+
+/** A row of buttons of which one is pressed. */
+export function Segmented<T extends string>({ options, selected, onSelect }: SegmentedProps<T>) {
+  return (
+    <div class="segmented">
+      {(Object.keys(options) as T[]).map(value => (
+        <Button key={value} aria-pressed={value === selected} onClick={() => onSelect(value)}>
+          {options[value]}
+        </Button>
+      ))}
+    </div>
+  );
+}
+
+/** The options of a `<select>` whose values are their own labels. */
+export const optionsOf = (values: string[]) =>
+  values.map(value => (
+    <option key={value} value={value}>
+      {value}
+    </option>
+  ));
+
+/** What an input with this `list` suggests. */
+export function Datalist({ id, values }: { id: string; values: string[] }) {
+  return (
+    <datalist id={id}>
+      {values.map(value => (
+        <option key={value} value={value} />
+      ))}
+    </datalist>
+  );
+}
+
+/** The props of an input whose text is a signal. */
+export const bindText = (text: Signal<string>) => ({
+  value: text.value,
+  onInput: (event: { currentTarget: HTMLInputElement }) => {
+    text.value = event.currentTarget.value;
+  },
+});
+
+/** The props of a checkbox whose state is a signal. */
+export const bindChecked = (isChecked: Signal<boolean>) => ({
+  checked: isChecked.value,
+  onChange: (event: { currentTarget: HTMLInputElement }) => {
+    isChecked.value = event.currentTarget.checked;
+  },
+});
+
 interface TabsProps<T extends string> {
   label: string;
   tabs: Record<T, ComponentChildren>;
@@ -110,8 +180,7 @@ export function Tabs<T extends string>({ label, tabs, selected, onSelect }: Tabs
   return (
     <div class="tab-list" role="tablist" aria-label={label} onKeyDown={move}>
       {keys.map(key => (
-        <button
-          type="button"
+        <Button
           role="tab"
           key={key}
           aria-selected={key === selected}
@@ -119,14 +188,16 @@ export function Tabs<T extends string>({ label, tabs, selected, onSelect }: Tabs
           onClick={() => onSelect(key)}
         >
           {tabs[key]}
-        </button>
+        </Button>
       ))}
     </div>
   );
 }
 
+type SkeletonProps = { lines?: number; height?: number };
+
 /** Stands in for content that is loading: lines of text, or one block of a height in pixels. */
-export function Skeleton({ lines = 3, height }: { lines?: number; height?: number }) {
+export function Skeleton({ lines = 3, height }: SkeletonProps) {
   return (
     <div class="skeleton" role="status" aria-label="Loading">
       {height ? (
@@ -138,30 +209,39 @@ export function Skeleton({ lines = 3, height }: { lines?: number; height?: numbe
   );
 }
 
+export function SkeletonCard(props: SkeletonProps) {
+  return (
+    <Card>
+      <Skeleton {...props} />
+    </Card>
+  );
+}
+
+interface NameTagProps {
+  title: string;
+  link: string | undefined;
+  children: ComponentChildren;
+}
+
+/** The name of a service, database, queue or host after its symbol. */
+export function NameTag({ title, link, children }: NameTagProps) {
+  const props = { class: 'service-name', title, children };
+  return link ? <a {...props} href={link} /> : <span {...props} />;
+}
+
 /** The name of a service with its colour; it links to the service's page unless it is `plain`. */
-export function ServiceName({
-  name,
-  scope,
-  plain = false,
-}: {
-  name: string;
-  scope?: ScopeLabels | undefined;
-  plain?: boolean;
-}) {
+export function ServiceName(props: { name: string; scope?: ScopeLabels | undefined; plain?: boolean }) {
+  const { name, scope, plain } = props;
   const label = serviceLabel(name, scope);
-  const content = (
-    <>
+  return (
+    <NameTag title={label} link={plain ? undefined : serviceHref(name, scope)}>
       <i style={{ background: serviceColour(name, dark.value) }} />
       <span>{label}</span>
-    </>
+    </NameTag>
   );
-  return plain ? (
-    <span class="service-name" title={label}>
-      {content}
-    </span>
-  ) : (
-    <a class="service-name" title={label} href={serviceHref(name, scope)}>
-      {content}
-    </a>
-  );
+}
+
+/** A figure that links to its spans, if the server has named them. */
+export function FigureLink({ of, children }: { of: LinkedCount | undefined; children: ComponentChildren }) {
+  return of ? <a href={figureHref(of)}>{children}</a> : <span>{children}</span>;
 }

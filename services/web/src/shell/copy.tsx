@@ -1,5 +1,6 @@
 // A button that copies a text.
 import { useSignal } from '@preact/signals';
+import { Button } from './components.tsx';
 import { Icon, type IconName } from './icon.tsx';
 
 /** Copies a text, also on a page without TLS, where browsers lack the newer way. */
@@ -37,12 +38,12 @@ export function Copy({ text, title = 'Copy', label, icon = 'copy' }: Props) {
     }, 1500);
   };
   return (
-    <button type="button" class={label ? '' : 'icon small'} title={title} onClick={press}>
+    <Button class={label ? '' : 'icon small'} title={title} onClick={press}>
       <Icon name={icon} />
       {label && <span>{label}</span>}
       <span class="said" role="status">
         {state.value}
       </span>
-    </button>
+    </Button>
   );
 }

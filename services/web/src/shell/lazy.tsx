@@ -1,7 +1,7 @@
 // Components whose code is loaded when they are first shown.
 import { signal } from '@preact/signals';
 import type { FunctionComponent } from 'preact';
-import { Skeleton } from './components.tsx';
+import { Button, Skeleton } from './components.tsx';
 
 export function lazy<Props extends object>(
   load: () => Promise<FunctionComponent<Props>>,
@@ -25,9 +25,7 @@ export function lazy<Props extends object>(
     return (
       <div class="notice bad" role="alert">
         <span>This part of the page could not be loaded. Clew may have been upgraded.</span>
-        <button type="button" onClick={() => location.reload()}>
-          Reload
-        </button>
+        <Button onClick={() => location.reload()}>Reload</Button>
       </div>
     );
   };

@@ -1,22 +1,21 @@
 // What stands where data would: an error, nothing found, or only a part.
 import { signal } from '@preact/signals';
-import type { ComponentChildren } from 'preact';
+import type { ComponentChildren, ComponentProps } from 'preact';
 import { useLayoutEffect, useRef } from 'preact/hooks';
-import { type Incomplete, Refusal } from '../api.ts';
+import { hasStatus, type Incomplete, Refusal } from '../api.ts';
+
 import { change, environment, namespace, refreshed, span, tenant, written } from '../route.ts';
 import { ALL_SCOPES, expiredUntil } from '../scope.ts';
 import { session } from '../session.ts';
 import { period } from '../time.ts';
 import { Since } from '../when.tsx';
+import { Button, Card } from './components.tsx';
 import { TenantForm } from './tenant.tsx';
 
-const lacksTenant = (error: Error) =>
-  error instanceof Refusal && error.status === 401 && error.message === 'no org id';
+const lacksTenant = (error: Error) => hasStatus(error, 401) && error.message === 'no org id';
 
 /** Whether every other request of the page is refused for the same reason. */
-export function isAccessProblem(error: Error): boolean {
-  return error instanceof Refusal && (error.status === 401 || error.status === 403);
-}
+export const isAccessProblem = (error: Error) => hasStatus(error, 401) || hasStatus(error, 403);
 
 /** A longer message of the server is folded away. */
 const MESSAGE_LENGTH_MAX = 200;
@@ -98,16 +97,22 @@ function RequestFailure({ error }: { error: Error }) {
         <span>{error.message}</span>
       )}
       {rangeMax ? (
-        <button type="button" onClick={() => shortenRange(rangeMax)}>
-          Show the last {period(rangeMax / 1e3)}
-        </button>
+        <Button onClick={() => shortenRange(rangeMax)}>Show the last {period(rangeMax / 1e3)}</Button>
       ) : (
-        <button type="button" onClick={() => refreshed.value++}>
-          Try again
-        </button>
+        <Button onClick={() => refreshed.value++}>Try again</Button>
       )}
     </div>
   );
+}
+
+/** Why an input or an action was refused. Nothing without a text. */
+export function Alert(props: { text: string | undefined; class: string; inline?: boolean }) {
+  const Tag = props.inline ? 'span' : 'p';
+  return props.text ? (
+    <Tag class={props.class} role="alert">
+      {props.text}
+    </Tag>
+  ) : null;
 }
 
 /** Says that an answer lacks something, in the server's words. */
@@ -162,9 +167,7 @@ export function ScopeNotice() {
   return (
     <output class="notice" aria-label="Scope">
       <span>Only spans of {names.join(' and ')} are searched. Others are hidden.</span>
-      <button type="button" onClick={() => change(ALL_SCOPES)}>
-        Include them
-      </button>
+      <Button onClick={() => change(ALL_SCOPES)}>Include them</Button>
     </output>
   );
 }
@@ -184,5 +187,13 @@ export function Empty({ title, children }: { title: string; children?: Component
       <h2>{title}</h2>
       {children}
     </div>
+  );
+}
+
+export function EmptyCard(props: ComponentProps<typeof Empty>) {
+  return (
+    <Card>
+      <Empty {...props} />
+    </Card>
   );
 }

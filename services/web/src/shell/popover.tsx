@@ -3,6 +3,7 @@ import { useSignal } from '@preact/signals';
 import type { ComponentChildren } from 'preact';
 import { useEffect, useRef } from 'preact/hooks';
 import { once } from '../action.ts';
+import { Button } from './components.tsx';
 
 interface Props {
   label: ComponentChildren;
@@ -40,8 +41,7 @@ export function Popover({ label, title, class: kind = '', children }: Props) {
   }, [open.value]);
   return (
     <div class="anchor" ref={root}>
-      <button
-        type="button"
+      <Button
         class={kind}
         title={title}
         aria-expanded={open.value}
@@ -50,7 +50,7 @@ export function Popover({ label, title, class: kind = '', children }: Props) {
         })}
       >
         {label}
-      </button>
+      </Button>
       {open.value && (
         <section class="popover" aria-label={title}>
           {children(close)}

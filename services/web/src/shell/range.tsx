@@ -3,8 +3,10 @@ import { useSignal } from '@preact/signals';
 import { moment, parseRange } from '../moment.ts';
 import { setRange, span, written } from '../route.ts';
 import { zone } from '../settings.ts';
-import { describe, partsOf, type Written } from '../time.ts';
+import { describe, fixedRange, partsOf, type Written } from '../time.ts';
+import { Button, bindText } from './components.tsx';
 import { Icon } from './icon.tsx';
+import { Alert } from './notices.tsx';
 import { Popover } from './popover.tsx';
 
 const USUAL = ['5m', '15m', '1h', '3h', '6h', '12h', '1d', '2d', '7d'];
@@ -56,55 +58,37 @@ function Choices({ close }: { close: () => void }) {
     if ('problem' in range) wrong.value = range.problem;
     else choose(range);
   };
-  const freeze = () => {
-    const now = span();
-    choose({ from: new Date(now.from).toISOString(), to: new Date(now.to).toISOString() });
-  };
+  const freeze = () => choose(fixedRange(span()));
   return (
     <form onSubmit={apply}>
       <div class="usual">
         {USUAL.map(text => (
-          <button
-            type="button"
+          <Button
             key={text}
             aria-pressed={written.value.from === `now-${text}` && written.value.to === 'now'}
             onClick={() => choose({ from: `now-${text}`, to: 'now' })}
           >
             {text}
-          </button>
+          </Button>
         ))}
       </div>
       <label>
         From
-        <input
-          value={from.value}
-          onInput={event => {
-            from.value = event.currentTarget.value;
-          }}
-        />
+        <input {...bindText(from)} />
       </label>
       <label>
         To
-        <input
-          value={to.value}
-          onInput={event => {
-            to.value = event.currentTarget.value;
-          }}
-        />
+        <input {...bindText(to)} />
       </label>
       <small>Such as 18:20, yesterday 6pm, 15m ago or 2026-01-31 10:00</small>
-      {wrong.value && (
-        <p class="wrong" role="alert">
-          {wrong.value}
-        </p>
-      )}
+      <Alert class="wrong" text={wrong.value} />
       <div class="row">
         <button type="submit" class="primary">
           Apply
         </button>
-        <button type="button" title="Keep showing the present range, for a link to send" onClick={freeze}>
+        <Button title="Keep showing the present range, for a link to send" onClick={freeze}>
           Fix at now
-        </button>
+        </Button>
         <span class="faint">{utc ? 'UTC' : Intl.DateTimeFormat().resolvedOptions().timeZone}</span>
       </div>
     </form>

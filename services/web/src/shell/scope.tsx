@@ -5,6 +5,7 @@ import type { ScopesResponse } from '../generated/api.ts';
 import { useLoad, useRange } from '../load.ts';
 import { change, environment, namespace, tenant } from '../route.ts';
 import { environments, expiredUntil, knownScopes, namespaces } from '../scope.ts';
+import { optionsOf } from './components.tsx';
 
 export function ScopePicker() {
   const range = useRange();
@@ -41,11 +42,7 @@ function ScopeSelect({ title, chosen, known }: { title: string; chosen: string; 
       onChange={event => change({ [parameter]: event.currentTarget.value, env: undefined, page: undefined })}
     >
       <option value="">All {parameter}s</option>
-      {[...new Set([...known, chosen])].filter(Boolean).map(name => (
-        <option key={name} value={name}>
-          {name}
-        </option>
-      ))}
+      {optionsOf([...new Set([...known, chosen])].filter(Boolean))}
     </select>
   );
 }

@@ -4,6 +4,7 @@ import type { ComponentChildren } from 'preact';
 import { href } from '../route.ts';
 import { session } from '../session.ts';
 import { logsPattern, theme, zone } from '../settings.ts';
+import { Button } from './components.tsx';
 import { Icon } from './icon.tsx';
 import { Popover } from './popover.tsx';
 
@@ -76,8 +77,7 @@ function Choice<T extends string>(props: { of: Signal<T>; title: string; words: 
     <fieldset class="choice">
       <legend>{title}</legend>
       {(Object.keys(words) as T[]).map(key => (
-        <button
-          type="button"
+        <Button
           key={key}
           aria-pressed={of.value === key}
           onClick={() => {
@@ -85,7 +85,7 @@ function Choice<T extends string>(props: { of: Signal<T>; title: string; words: 
           }}
         >
           {words[key]}
-        </button>
+        </Button>
       ))}
     </fieldset>
   );

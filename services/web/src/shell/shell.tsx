@@ -3,6 +3,7 @@ import { Component, type ComponentChildren, type FunctionComponent } from 'preac
 import { DropZone } from '../import/drop-zone.tsx';
 import { running } from '../load.ts';
 import { environment, href, liveRange, namespace, permalink, place, refreshed, tenant } from '../route.ts';
+import { Button, IconButton } from './components.tsx';
 import { Copy } from './copy.tsx';
 import { Icon } from './icon.tsx';
 import { ExpiryNotice } from './notices.tsx';
@@ -28,9 +29,9 @@ export function Shell({ pages }: { pages: Page[] }) {
   const page = pages.find(({ path }) => path === place.value.page);
   return (
     <>
-      <button type="button" class="skip" onClick={() => document.getElementById('main')?.focus()}>
+      <Button class="skip" onClick={() => document.getElementById('main')?.focus()}>
         Skip to content
-      </button>
+      </Button>
       <header class="bar">
         <a class="brand" href={pageHref('')} aria-label="Clew, home">
           <Icon name="clew" />
@@ -43,9 +44,7 @@ export function Shell({ pages }: { pages: Page[] }) {
           <div class="tools">
             {page?.ranged && <RangePicker />}
             {page?.ranged && (
-              <button class="icon" type="button" title="Refresh (r)" onClick={() => refreshed.value++}>
-                <Icon name="refresh" />
-              </button>
+              <IconButton icon="refresh" class="icon" title="Refresh (r)" onClick={() => refreshed.value++} />
             )}
             {page?.ranged && <Copy text={permalink} title="Copy link with fixed times" icon="chain" />}
             <Settings />

@@ -6,6 +6,7 @@ import { useLoad } from '../load.ts';
 import { tenant } from '../route.ts';
 import { expiredUntil } from '../scope.ts';
 import { session } from '../session.ts';
+import { Button, bindText } from './components.tsx';
 import { Icon } from './icon.tsx';
 import { Popover } from './popover.tsx';
 import { chooseTenant, closestName, effectiveTenant, listTenants, rememberTenant } from './tenants.ts';
@@ -58,10 +59,7 @@ export function TenantForm({ onChosen }: { onChosen?: () => void }) {
           placeholder="Tenant name, or a|b for both"
           spellcheck={false}
           autocapitalize="off"
-          value={typed.value}
-          onInput={event => {
-            typed.value = event.currentTarget.value;
-          }}
+          {...bindText(typed)}
         />
         <button type="submit" class="primary">
           Open
@@ -75,14 +73,9 @@ export function TenantForm({ onChosen }: { onChosen?: () => void }) {
       {matches.length > 0 && (
         <div class="tenant-list">
           {matches.slice(0, LISTED_MAX).map(each => (
-            <button
-              type="button"
-              key={each}
-              aria-pressed={each === effectiveTenant.value}
-              onClick={() => choose(each)}
-            >
+            <Button key={each} aria-pressed={each === effectiveTenant.value} onClick={() => choose(each)}>
               <span class="cut">{each}</span>
-            </button>
+            </Button>
           ))}
         </div>
       )}
@@ -123,11 +116,7 @@ export function EmptyTenantNotice() {
       <span>
         <b>Clew has no traces of a tenant named “{name}”.</b> Check the spelling; case matters.
       </span>
-      {closest && (
-        <button type="button" onClick={() => replace(closest)}>
-          Did you mean {closest}?
-        </button>
-      )}
+      {closest && <Button onClick={() => replace(closest)}>Did you mean {closest}?</Button>}
     </div>
   );
 }

@@ -1,7 +1,8 @@
 // Asks for the admin token when the server has refused a request without it.
 import { useLayoutEffect, useRef } from 'preact/hooks';
 import { type TokenPrompt, tokenPrompt } from '../admin-token.ts';
-import { Advice } from './notices.tsx';
+import { Button } from './components.tsx';
+import { Advice, Alert } from './notices.tsx';
 
 export function TokenDialog() {
   return tokenPrompt.value ? <OpenDialog {...tokenPrompt.value} /> : null;
@@ -28,11 +29,7 @@ function OpenDialog({ message, wasWrong, answer }: TokenPrompt) {
           {/* `fetch` takes no other characters in a header. */}
           <input ref={field} type="password" required pattern="\s*[!-~]+\s*" autocomplete="off" />
         </label>
-        {wasWrong && (
-          <p class="notice bad" role="alert">
-            Clew did not accept that token.
-          </p>
-        )}
+        {wasWrong && <Alert class="notice bad" text="Clew did not accept that token." />}
         <dl>
           <dt>With Docker Compose</dt>
           <dd>
@@ -45,9 +42,7 @@ function OpenDialog({ message, wasWrong, answer }: TokenPrompt) {
         </dl>
         <footer>
           <span class="faint">This tab keeps it until you close it.</span>
-          <button type="button" onClick={() => answer('')}>
-            Cancel
-          </button>
+          <Button onClick={() => answer('')}>Cancel</Button>
           <button type="submit" class="primary">
             Continue
           </button>

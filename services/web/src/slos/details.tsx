@@ -1,5 +1,4 @@
 // One SLO: its budget and burn rate over time, and the incidents that spent the budget.
-import { useSignal } from '@preact/signals';
 import { useMemo } from 'preact/hooks';
 import { Chart } from '../chart/chart.tsx';
 import type { SloReport } from '../generated/api.ts';
@@ -8,9 +7,10 @@ import { IncidentList } from '../incidents/list.tsx';
 import { useLoad, useRange } from '../load.ts';
 import { figureHref } from '../route.ts';
 import { serviceLabel } from '../scope.ts';
-import { Card, Fact, PageHeader, Skeleton, Stat } from '../shell/components.tsx';
+import { Button, Card, Fact, PageHeader, Skeleton, Stat } from '../shell/components.tsx';
 import { Failure } from '../shell/notices.tsx';
 import { percent, short } from '../time.ts';
+import { useToggle } from '../toggle.ts';
 import { SloEditor } from './form.tsx';
 import { loadHistory, type SloHistory } from './history.ts';
 import {
@@ -28,10 +28,7 @@ import {
 const formatBurnRate = (rate: number) => `${short(rate)}×`;
 
 export function SloDetails({ slo }: { slo: SloReport }) {
-  const isEditing = useSignal(false);
-  const toggle = () => {
-    isEditing.value = !isEditing.value;
-  };
+  const [isEditing, toggle] = useToggle();
   const range = useRange();
   const history = useLoad(JSON.stringify([slo.target, range]), signal => loadHistory(slo, range, signal));
   const hour = slo.windows.find(({ window, total }) => window === '1h' && total > 0);
@@ -48,11 +45,11 @@ export function SloDetails({ slo }: { slo: SloReport }) {
         <a class="button" href={figureHref(badRequests(slo))}>
           Bad requests
         </a>
-        <button type="button" disabled={isEditing.value} onClick={toggle}>
+        <Button disabled={isEditing} onClick={toggle}>
           Edit
-        </button>
+        </Button>
       </PageHeader>
-      {isEditing.value && <SloEditor slo={slo} onClose={toggle} />}
+      {isEditing && <SloEditor slo={slo} onClose={toggle} />}
       {slo.note && <p class="notice">{slo.note}</p>}
       <Card>
         <div class="stats">

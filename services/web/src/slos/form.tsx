@@ -1,13 +1,13 @@
 // Creates, changes and deletes an SLO. The server checks the values, and who may do this.
 import { useSignal } from '@preact/signals';
 import { once, useAction } from '../action.ts';
-import { type Options, Refusal, request } from '../api.ts';
+import { hasStatus, type Options, request } from '../api.ts';
 import type { SloDefinition, SloReport } from '../generated/api.ts';
 import { useLoad } from '../load.ts';
 import { environment, href, NONE, namespace, refreshed } from '../route.ts';
 import { environments, namespaces } from '../scope.ts';
-import { Card, Skeleton } from '../shell/components.tsx';
-import { Failure } from '../shell/notices.tsx';
+import { Button, Card, Datalist, Skeleton } from '../shell/components.tsx';
+import { Alert, Failure } from '../shell/notices.tsx';
 import { Preview } from './preview.tsx';
 import { definitionPath, loadDefinition, serviceOf, sloHref } from './slo.ts';
 import { useSuggestions } from './suggestions.ts';
@@ -89,7 +89,7 @@ export function SloForm({ stored, etag, onClose }: FormProps) {
 
   const apply = async (options: Options, destination: string) => {
     await request(definitionPath(name), {}, { ...options, replaces: stored ? etag : null }).catch(error => {
-      if (!(error instanceof Refusal && error.status === 412)) throw error;
+      if (!hasStatus(error, 412)) throw error;
       throw new Error(
         stored
           ? 'Someone else has changed or deleted this SLO since you began, so nothing was saved. Cancel to see it.'
@@ -126,13 +126,7 @@ export function SloForm({ stored, etag, onClose }: FormProps) {
           draft.value = { ...draft.value, [field]: event.currentTarget.value };
         }}
       />
-      {suggestions[field] && (
-        <datalist id={`slo-${field}-values`}>
-          {suggestions[field].map(value => (
-            <option key={value} value={value} />
-          ))}
-        </datalist>
-      )}
+      {suggestions[field] && <Datalist id={`slo-${field}-values`} values={suggestions[field]} />}
       <small id={`slo-${field}-hint`} class="faint">
         {FIELDS[field][1]}
       </small>
@@ -148,22 +142,16 @@ export function SloForm({ stored, etag, onClose }: FormProps) {
           <div class="slo-fields">{fields.filter(field => !MAIN_FIELDS.includes(field)).map(input)}</div>
         </details>
         <Preview fields={filled(PREVIEW_FIELDS)} />
-        {problem && (
-          <p class="notice bad" role="alert">
-            {problem}
-          </p>
-        )}
+        <Alert class="notice bad" text={problem} />
         <div class="toolbar">
           <button type="submit" class="primary" disabled={isBusy || !name}>
             Save
           </button>
-          <button type="button" onClick={problem ? close : onClose}>
-            Cancel
-          </button>
+          <Button onClick={problem ? close : onClose}>Cancel</Button>
           {stored && (
-            <button type="button" disabled={isBusy} onClick={once(remove)}>
+            <Button disabled={isBusy} onClick={once(remove)}>
               Delete
-            </button>
+            </Button>
           )}
         </div>
       </form>

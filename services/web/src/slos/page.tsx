@@ -1,10 +1,10 @@
 // All SLOs, or one of them.
-import { useSignal } from '@preact/signals';
 import type { SlosResponse } from '../generated/api.ts';
 import { useLoad } from '../load.ts';
 import { href, place } from '../route.ts';
-import { PageHeader, Skeleton } from '../shell/components.tsx';
+import { Button, PageHeader, Skeleton } from '../shell/components.tsx';
 import { Empty, Failure, Lacking } from '../shell/notices.tsx';
+import { useToggle } from '../toggle.ts';
 import { SloDetails } from './details.tsx';
 import { SloForm } from './form.tsx';
 import { findSlo, loadSlos, loadWithSlo } from './slo.ts';
@@ -42,28 +42,25 @@ export function SlosPage() {
 }
 
 function SloList({ found }: { found: SlosResponse }) {
-  const isAdding = useSignal(false);
-  const toggle = () => {
-    isAdding.value = !isAdding.value;
-  };
+  const [isAdding, toggle] = useToggle();
   return (
     <>
       <PageHeader
         title="SLOs"
         subtitle="What users can count on, and how much of each error budget is left now"
       >
-        <button type="button" class="primary" disabled={isAdding.value} onClick={toggle}>
+        <Button class="primary" disabled={isAdding} onClick={toggle}>
           New SLO
-        </button>
+        </Button>
       </PageHeader>
-      {isAdding.value && <SloForm onClose={toggle} />}
+      {isAdding && <SloForm onClose={toggle} />}
       {found.warnings?.map(warning => (
         <p key={warning} class="notice">
           {warning}
         </p>
       ))}
       <SloTable found={found} />
-      {found.slos.length === 0 && !isAdding.value && (
+      {found.slos.length === 0 && !isAdding && (
         <Empty title="No SLOs yet">
           <p>An SLO says how many requests must succeed, and how fast. A new one also covers the past.</p>
         </Empty>

@@ -1,6 +1,6 @@
 // How an SLO that is being written would have done lately.
 import { useMemo } from 'preact/hooks';
-import { json, Refusal } from '../api.ts';
+import { hasStatus, json } from '../api.ts';
 import { Chart } from '../chart/chart.tsx';
 import { maxAge } from '../freshness.ts';
 import type { SloPreview } from '../generated/api.ts';
@@ -20,7 +20,7 @@ export function Preview({ fields }: { fields: Record<string, string> }) {
     await afterTyping(signal);
     return json<SloPreview>('api/slo-preview', { ...fields, max_age: maxAge() }, { signal });
   });
-  const isInvalid = error instanceof Refusal && error.status === 400;
+  const isInvalid = hasStatus(error, 400);
   return (
     <section class="slo-preview" aria-label="Preview" aria-busy={loading}>
       {!isComplete && <p class="faint">Choose a service to see how it has done in the last days.</p>}

@@ -1,5 +1,5 @@
 // What `/api/slos` answers, and which of them need attention.
-import { json, Refusal, request } from '../api.ts';
+import { hasStatus, json, request } from '../api.ts';
 import { maxAge } from '../freshness.ts';
 import type { LinkedCount, SloDefinition, SloHealth, SloReport, SlosResponse } from '../generated/api.ts';
 import { href, type Query } from '../route.ts';
@@ -24,7 +24,7 @@ export async function loadDefinition(name: string, signal: AbortSignal): Promise
     const response = await request(definitionPath(name), {}, { signal });
     return { definition: await response.json(), etag: response.headers.get('etag') ?? undefined };
   } catch (error) {
-    if (error instanceof Refusal && error.status === 404) return undefined;
+    if (hasStatus(error, 404)) return undefined;
     throw error;
   }
 }

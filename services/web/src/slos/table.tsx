@@ -4,6 +4,7 @@ import { figureHref } from '../route.ts';
 import { serviceLabel } from '../scope.ts';
 import { Badge, Card } from '../shell/components.tsx';
 import { Lacking } from '../shell/notices.tsx';
+import { Table } from '../shell/table.tsx';
 import { short } from '../time.ts';
 import {
   badRequests,
@@ -24,23 +25,20 @@ export function SloTable({ found }: { found: SlosResponse }) {
     <Card title="SLOs" class="slos" flush>
       <Lacking of={found} />
       {problem && <p class="notice bad">{problem}</p>}
-      <table>
-        <thead>
-          <tr>
-            <th>SLO</th>
-            <th>State</th>
-            <th>Error budget left</th>
-            <th class="number wide">Good requests</th>
-            <th class="number wide">Target</th>
-            <th class="wide" />
-          </tr>
-        </thead>
-        <tbody>
-          {byConcern(slos).map(slo => (
-            <Row key={`${slo.service}/${slo.name}`} slo={slo} />
-          ))}
-        </tbody>
-      </table>
+      <Table
+        columns={[
+          'SLO',
+          'State',
+          'Error budget left',
+          ['Good requests', 'number wide'],
+          ['Target', 'number wide'],
+          ['', 'wide'],
+        ]}
+      >
+        {byConcern(slos).map(slo => (
+          <Row key={`${slo.service}/${slo.name}`} slo={slo} />
+        ))}
+      </Table>
     </Card>
   );
 }

@@ -1,5 +1,6 @@
 // Says that a trace lacks spans because their sender used an ID more than once.
 import { change } from '../route.ts';
+import { Button } from '../shell/components.tsx';
 import type { Trace } from './outline.ts';
 
 export function ConflictNotice({ trace }: { trace: Trace }) {
@@ -12,13 +13,9 @@ export function ConflictNotice({ trace }: { trace: Trace }) {
         {conflicts.length === 1 ? 'One span ID was' : `${conflicts.length} span IDs were`} used for different
         spans. Only the span that ended last is kept.
       </span>
-      <button
-        type="button"
-        class="small"
-        onClick={() => change({ span: conflicts[0], tab: undefined }, true)}
-      >
+      <Button class="small" onClick={() => change({ span: conflicts[0], tab: undefined }, true)}>
         Show
-      </button>
+      </Button>
     </p>
   );
 }

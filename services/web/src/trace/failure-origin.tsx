@@ -1,5 +1,6 @@
 // Where the failure of a trace began, above its timeline.
 import { change } from '../route.ts';
+import { Button } from '../shell/components.tsx';
 import { isError, nameOf, serviceOf, type Trace } from './outline.ts';
 
 export function FailureOrigin({ trace }: { trace: Trace }) {
@@ -18,9 +19,9 @@ export function FailureOrigin({ trace }: { trace: Trace }) {
         )}
         : {text}
       </span>
-      <button type="button" class="small" onClick={() => change({ span, tab: undefined }, true)}>
+      <Button class="small" onClick={() => change({ span, tab: undefined }, true)}>
         Show
-      </button>
+      </Button>
     </p>
   );
 }

@@ -2,6 +2,7 @@
 import { useSignal } from '@preact/signals';
 import { useEffect, useRef } from 'preact/hooks';
 import { change, place } from '../route.ts';
+import { Button, IconButton } from '../shell/components.tsx';
 import { Icon } from '../shell/icon.tsx';
 import { peerOf, serviceOf, type Trace } from './outline.ts';
 import { step, type View } from './view.ts';
@@ -94,14 +95,9 @@ export function Finder({ view }: { view: View }) {
           <span class={count === 0 ? 'bad nowrap' : 'faint nowrap'} role="status">
             {count === 0 ? 'None' : `${number > 0 ? `${number} of ` : ''}${count}`}
           </span>
-          <button type="button" class="icon small" title="Previous (b)" onClick={() => step(view, -1)}>
-            <Icon name="up" />
-          </button>
-          <button type="button" class="icon small" title="Next (f)" onClick={() => step(view, 1)}>
-            <Icon name="down" />
-          </button>
-          <button
-            type="button"
+          <IconButton icon="up" class="icon small" title="Previous (b)" onClick={() => step(view, -1)} />
+          <IconButton icon="down" class="icon small" title="Next (f)" onClick={() => step(view, 1)} />
+          <Button
             class="small"
             aria-pressed={onlyFound.value}
             title="Hide all other spans"
@@ -110,7 +106,7 @@ export function Finder({ view }: { view: View }) {
             }}
           >
             Only these
-          </button>
+          </Button>
         </>
       )}
       {wrong.value && <span class="bad wrap">{wrong.value}</span>}

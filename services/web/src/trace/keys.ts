@@ -1,5 +1,6 @@
 // The keys of the waterfall. They are those of Jaeger, but that arrows move through the tree.
 
+import { hasChildren } from './outline.ts';
 import { rowOf } from './rows.ts';
 import { fold, pan, select, show, step, toggle, type View, zoom } from './view.ts';
 
@@ -60,8 +61,7 @@ const ACTIONS: Record<string, (view: View) => void> = {
     const { trace, folded, selected } = view;
     const at = selected.value;
     if (at < 0) return;
-    if ((trace.after[at] ?? 0) > at + 1 && !folded.value[at] && !view.foldedRepeats.value.has(at))
-      toggle(view, at);
+    if (hasChildren(trace, at) && !folded.value[at] && !view.foldedRepeats.value.has(at)) toggle(view, at);
     else if ((trace.parent[at] ?? -1) >= 0) select(view, trace.parent[at] ?? -1);
   },
   ']': view => fold(view, -Infinity),

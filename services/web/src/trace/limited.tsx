@@ -1,6 +1,8 @@
 // The beginning of a list that may be too long to render at once.
 import { useSignal } from '@preact/signals';
 import type { ComponentChildren } from 'preact';
+import { Button } from '../shell/components.tsx';
+import { exactCount } from '../time.ts';
 
 const STEP = 200;
 
@@ -17,9 +19,9 @@ export function Limited<T>({ items, limit, children }: LimitedProps<T>) {
     <>
       {items.slice(0, shown.value).map(children)}
       {left > 0 && (
-        <button type="button" class="plain span-more" onClick={() => (shown.value += STEP)}>
-          Show {left > STEP ? `${STEP} of ${left.toLocaleString('en')}` : left} more
-        </button>
+        <Button class="plain span-more" onClick={() => (shown.value += STEP)}>
+          Show {left > STEP ? `${STEP} of ${exactCount(left)}` : left} more
+        </Button>
       )}
     </>
   );

@@ -2,8 +2,8 @@
 import { useMemo } from 'preact/hooks';
 import type { TraceLogRecord } from '../generated/api.ts';
 import { change, place } from '../route.ts';
-import { Badge, Card, ServiceName } from '../shell/components.tsx';
-import { Empty } from '../shell/notices.tsx';
+import { Badge, Button, Card, Segmented, ServiceName } from '../shell/components.tsx';
+import { Empty, EmptyCard } from '../shell/notices.tsx';
 import { duration } from '../time.ts';
 import { Limited } from './limited.tsx';
 import { nameOf, type Trace } from './outline.ts';
@@ -11,12 +11,7 @@ import { SEVERITY, severityTone } from './severity.ts';
 import { LongText } from './span/text.tsx';
 import { select, type View } from './view.ts';
 
-const LEVELS = [
-  [undefined, 'All', 0],
-  ['info', 'Info', SEVERITY.info],
-  ['warn', 'Warnings', SEVERITY.warn],
-  ['error', 'Errors', SEVERITY.error],
-] as const;
+const LEVELS = { '': 'All', info: 'Info', warn: 'Warnings', error: 'Errors' };
 
 interface LogLine extends TraceLogRecord {
   /** The position of its span, or -1 if the outline lacks it. */
@@ -49,16 +44,15 @@ export function LogList({ view }: { view: View }) {
   const { trace } = view;
   const lines = useMemo(() => linesOf(trace), [trace]);
   const filter = place.value.query.get('log') ?? '';
-  const [level, , least] = LEVELS.find(([name]) => name === place.value.query.get('level')) ?? LEVELS[0];
+  const [level, least = 0] =
+    Object.entries(SEVERITY).find(([name]) => name === place.value.query.get('level')) ?? [];
   const words = filter.toLowerCase().split(/\s+/);
   const shown = lines.filter(line => line.severity >= least && words.every(word => line.text.includes(word)));
   if (lines.length === 0)
     return (
-      <Card>
-        <Empty title="No log records">
-          <p>Records with the ID of this trace appear here if they are sent to the same OTLP endpoint.</p>
-        </Empty>
-      </Card>
+      <EmptyCard title="No log records">
+        <p>Records with the ID of this trace appear here if they are sent to the same OTLP endpoint.</p>
+      </EmptyCard>
     );
   const controls = (
     <>
@@ -69,18 +63,7 @@ export function LogList({ view }: { view: View }) {
         value={filter}
         onInput={event => change({ log: event.currentTarget.value || undefined }, true)}
       />
-      <div class="segmented">
-        {LEVELS.map(([name, label]) => (
-          <button
-            key={label}
-            type="button"
-            aria-pressed={name === level}
-            onClick={() => change({ level: name }, true)}
-          >
-            {label}
-          </button>
-        ))}
-      </div>
+      <Segmented options={LEVELS} selected={level ?? ''} onSelect={name => change({ level: name }, true)} />
     </>
   );
   const hint = shown.length < trace.logs.total && `${shown.length} of ${trace.logs.total}`;
@@ -107,16 +90,10 @@ function LogRow({ view, line }: { view: View; line: LogLine }) {
         {duration(Math.abs(time))}
       </small>
       <span>{level && <Badge tone={severityTone(severity)}>{level}</Badge>}</span>
-      <button
-        type="button"
-        class="plain"
-        title="Show its span, with all attributes"
-        disabled={at < 0}
-        onClick={showSpan}
-      >
+      <Button class="plain" title="Show its span, with all attributes" disabled={at < 0} onClick={showSpan}>
         <ServiceName name={service} plain />{' '}
         {at >= 0 && <span class="cut faint">{nameOf(view.trace, at)}</span>}
-      </button>
+      </Button>
       <div class="log-message" title={logger}>
         {message && <LongText text={message} />}
         {exception && (

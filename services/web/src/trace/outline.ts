@@ -178,6 +178,7 @@ export const serviceOf = (trace: Trace, at: number) =>
   trace.services[trace.service[at] ?? 0] || 'unknown service';
 export const nameOf = (trace: Trace, at: number) => trace.names[trace.name[at] ?? 0] || '(no name)';
 export const peerOf = (trace: Trace, at: number) => trace.peers.get(at);
+export const hasChildren = (trace: Trace, at: number) => (trace.after[at] ?? 0) > at + 1;
 export const isError = (trace: Trace, at: number) => trace.status[at] === ERROR;
 
 /** How long the message of a consumer span waited after its parent had sent it, or 0. */

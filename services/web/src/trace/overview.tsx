@@ -1,7 +1,7 @@
 // The whole trace in a strip. Dragging over it shows that part below.
 import { useSignal } from '@preact/signals';
 import { useEffect, useRef } from 'preact/hooks';
-import { useWidth } from '../chart/width.ts';
+import { penOf, useSize } from '../chart/size.ts';
 import { positionOf, type TimeAxis } from './axis.ts';
 import { useServiceColours } from './colours.ts';
 import type { Part } from './critical.ts';
@@ -13,7 +13,7 @@ const HEIGHT = 40;
 const LEVELS = 15;
 
 export function Overview({ view }: { view: View }) {
-  const [holder, width] = useWidth();
+  const [holder, { width }] = useSize();
   const drawn = useSignal<[number, number] | undefined>(undefined);
   const { trace, window: shown } = view;
   const whole = view.axis.value.length;
@@ -58,7 +58,7 @@ interface StripProps {
 /** All spans of a trace in a strip, by level. */
 function Strip({ trace, axis, critical }: StripProps) {
   const colours = useServiceColours(trace);
-  const [holder, width] = useWidth();
+  const [holder, { width }] = useSize();
   const canvas = useRef<HTMLCanvasElement>(null);
   useEffect(() => {
     if (canvas.current && width > 0) draw(canvas.current, { trace, axis, critical }, colours, width);
@@ -74,12 +74,8 @@ function Strip({ trace, axis, critical }: StripProps) {
 function draw(canvas: HTMLCanvasElement, strip: StripProps, colours: string[], width: number): void {
   const { trace, axis, critical } = strip;
   const place = (time: number) => (positionOf(axis, time) / axis.length) * width;
-  const scale = devicePixelRatio || 1;
-  canvas.width = Math.round(width * scale);
-  canvas.height = Math.round(HEIGHT * scale);
-  const pen = canvas.getContext('2d');
+  const pen = penOf(canvas, width, HEIGHT);
   if (!pen) return;
-  pen.scale(scale, scale);
   const levels = trace.depth.reduce((most, depth) => Math.max(most, depth + 1), 6);
   const row = (HEIGHT - 4) / Math.min(LEVELS, levels);
   const reached = new Float64Array(LEVELS).fill(-1);

@@ -1,13 +1,13 @@
 // A trace: its timeline, logs, statistics, links and raw JSON.
 import { useMemo } from 'preact/hooks';
-import { Refusal } from '../api.ts';
+import { hasStatus } from '../api.ts';
 import { CompareWith } from '../compare/choose.tsx';
 import { useLoad } from '../load.ts';
 import { PinButton } from '../pins/button.tsx';
 import { change, href, place, refreshed, tenant } from '../route.ts';
-import { Badge, Card, PageHeader, Skeleton, Tabs } from '../shell/components.tsx';
+import { Badge, Button, PageHeader, SkeletonCard, Tabs } from '../shell/components.tsx';
 import { Copy } from '../shell/copy.tsx';
-import { Empty, Failure, Lacking } from '../shell/notices.tsx';
+import { EmptyCard, Failure, Lacking } from '../shell/notices.tsx';
 import { traceIdOf } from '../traceql/keys.ts';
 import { ConflictNotice } from './conflict-notice.tsx';
 import { FailureOrigin } from './failure-origin.tsx';
@@ -40,31 +40,22 @@ function TraceLoader({ id, below }: { id: string; below: string | undefined }) {
       criticalPath: 'true',
     }),
   );
-  if ((error instanceof Refusal && error.status === 404) || trace?.count === 0)
-    return <UnknownTrace id={id} />;
+  if (hasStatus(error, 404) || trace?.count === 0) return <UnknownTrace id={id} />;
   if (error) return <Failure error={error} />;
   if (trace) return <LoadedTrace loaded={trace} isPart={below !== undefined} />;
-  return (
-    <Card>
-      <Skeleton lines={12} />
-    </Card>
-  );
+  return <SkeletonCard lines={12} />;
 }
 
 function UnknownTrace({ id }: { id: string }) {
   return (
-    <Card>
-      <Empty title="No such trace">
-        <code class="wrap">{id}</code>
-        <p>
-          It may not have arrived yet, belong to another tenant, have expired, be deleted, or never have been
-          sampled.
-        </p>
-        <button type="button" onClick={() => refreshed.value++}>
-          Look again
-        </button>
-      </Empty>
-    </Card>
+    <EmptyCard title="No such trace">
+      <code class="wrap">{id}</code>
+      <p>
+        It may not have arrived yet, belong to another tenant, have expired, be deleted, or never have been
+        sampled.
+      </p>
+      <Button onClick={() => refreshed.value++}>Look again</Button>
+    </EmptyCard>
   );
 }
 

@@ -1,10 +1,10 @@
 // Paints the rows that are in view, and nothing else.
 import { EXCEPTION_EVENTS } from '../generated/attributes.ts';
-import { duration } from '../time.ts';
+import { duration, exactCount } from '../time.ts';
 import { positionOf, type TimeAxis } from './axis.ts';
 import type { Part } from './critical.ts';
 import { CONSUMER } from './otlp.ts';
-import { isError, nameOf, peerOf, queueWaitOf, serviceOf, type Trace } from './outline.ts';
+import { hasChildren, isError, nameOf, peerOf, queueWaitOf, serviceOf, type Trace } from './outline.ts';
 import { type Repeats, repeatedName } from './repeats.ts';
 import { severityTone } from './severity.ts';
 import { beginningOf } from './span/values.ts';
@@ -171,9 +171,9 @@ function paintName(pen: CanvasRenderingContext2D, scene: Scene, ink: Ink, span: 
   const { trace, folded, colours, split } = scene;
   const middle = y + ROW / 2 + 0.5;
   let x = indentOf(trace.depth[span] ?? 0, split);
-  const hasChildren = (trace.after[span] ?? 0) > span + 1;
+
   const repeat = scene.repeats.get(span);
-  if (hasChildren || repeat) {
+  if (hasChildren(trace, span) || repeat) {
     pen.strokeStyle = ink.faint;
     pen.lineWidth = 1.3;
     pen.beginPath();
@@ -279,7 +279,7 @@ function paintBar(pen: CanvasRenderingContext2D, scene: Scene, ink: Ink, span: n
     ? `${duration(repeat.total)} in all`
     : duration(trace.length[span] ?? 0) +
       (wait > 0 ? `, queued ${duration(wait)}` : '') +
-      (count > 0 ? `  +${count.toLocaleString('en')} spans` : '');
+      (count > 0 ? `  +${exactCount(count)} spans` : '');
   pen.font = '11px system-ui, sans-serif';
   const room = pen.measureText(text).width + 6;
   pen.fillStyle = ink.faint;

@@ -1,7 +1,7 @@
 // A compact waterfall for other pages. A click on a span opens it on the trace page.
 import { type Signal, signal, useSignal } from '@preact/signals';
 import { useEffect, useMemo } from 'preact/hooks';
-import { Refusal } from '../api.ts';
+import { hasStatus } from '../api.ts';
 import { useLoad } from '../load.ts';
 import { go, place, tenant } from '../route.ts';
 import { Skeleton } from '../shell/components.tsx';
@@ -27,7 +27,7 @@ interface PreviewProps {
 
 export function TracePreview({ traceId, ...props }: PreviewProps & { traceId: string }) {
   const load = useLoad(`${tenant.value}|${traceId}`, abort => loadTrace(traceId, abort), { refresh: false });
-  if (load.error instanceof Refusal && load.error.status === 404) return <Empty title="No such trace" />;
+  if (hasStatus(load.error, 404)) return <Empty title="No such trace" />;
   if (load.error) return <Failure error={load.error} />;
   if (!load.value || load.loading) return <Skeleton lines={6} />;
   return (

@@ -1,7 +1,8 @@
 // The trace as the API answers it.
 import { request } from '../api.ts';
 import { useLoad } from '../load.ts';
-import { Card, Skeleton } from '../shell/components.tsx';
+import { saveFile } from '../save.ts';
+import { Button, Card, SkeletonCard } from '../shell/components.tsx';
 import { Copy } from '../shell/copy.tsx';
 import { Icon } from '../shell/icon.tsx';
 import { Failure } from '../shell/notices.tsx';
@@ -16,23 +17,14 @@ export function Raw({ id }: { id: string }) {
   });
   if (load.error) return <Failure error={load.error} />;
   const text = load.value;
-  if (text === undefined)
-    return (
-      <Card>
-        <Skeleton lines={8} />
-      </Card>
-    );
-  const save = () => {
-    const url = URL.createObjectURL(new Blob([text], { type: 'application/json' }));
-    Object.assign(document.createElement('a'), { href: url, download: `${id}.json` }).click();
-    setTimeout(() => URL.revokeObjectURL(url), 10_000);
-  };
+  if (text === undefined) return <SkeletonCard lines={8} />;
+  const save = () => saveFile(new Blob([text], { type: 'application/json' }), `${id}.json`);
   const actions = (
     <>
       <Copy text={text} label="Copy" />
-      <button type="button" onClick={save}>
+      <Button onClick={save}>
         <Icon name="download" /> Save as a file
-      </button>
+      </Button>
     </>
   );
   return (

@@ -1,4 +1,5 @@
 // Siblings that do the same, such as the queries of a loop, which the waterfall folds into one row.
+import { exactCount } from '../time.ts';
 import { isError, peerOf, type Trace } from './outline.ts';
 
 const REPEATS_MIN = 5;
@@ -46,4 +47,4 @@ export function findRepeats(trace: Trace): Repeats {
 }
 
 export const repeatedName = (name: string, repeat: Repeat | undefined) =>
-  repeat ? `${repeat.spans.length.toLocaleString('en')} × ${name}` : name;
+  repeat ? `${exactCount(repeat.spans.length)} × ${name}` : name;

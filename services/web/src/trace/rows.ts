@@ -1,5 +1,5 @@
 // Which spans are shown as rows: folding, and hiding what a search does not find.
-import type { Trace } from './outline.ts';
+import { hasChildren, type Trace } from './outline.ts';
 import type { Repeats } from './repeats.ts';
 
 /** The spans that have a row. */
@@ -32,8 +32,6 @@ export function withAncestors(trace: Trace, found: Uint8Array): Uint8Array {
   }
   return kept;
 }
-
-const hasChildren = (trace: Trace, at: number) => (trace.after[at] ?? 0) > at + 1;
 
 /** Folds every span at this level and below; `Infinity` unfolds all. */
 export function foldedFrom(trace: Trace, level: number): Uint8Array {

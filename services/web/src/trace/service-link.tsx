@@ -33,5 +33,5 @@ export function useServiceScopes(trace: Trace, limit = SERVICES_MAX): ServiceSco
 
 export function RootServiceLink({ trace }: { trace: Trace }) {
   const scope = useServiceScopes(trace, 1)?.get(serviceOf(trace, 0));
-  return <ServiceName name={trace.services[trace.service[0] ?? 0] ?? ''} {...(scope && { scope })} />;
+  return <ServiceName name={trace.services[trace.service[0] ?? 0] ?? ''} scope={scope} />;
 }

@@ -1,6 +1,7 @@
 // Says that the view is adjusted for clock skew, and lets the viewer turn that off.
 import { computed } from '@preact/signals';
 import { change, place } from '../route.ts';
+import { Button } from '../shell/components.tsx';
 import { Icon } from '../shell/icon.tsx';
 import { duration } from '../time.ts';
 import type { Trace } from './outline.ts';
@@ -31,13 +32,9 @@ export function SkewNotice({ traces }: { traces: Trace[] }) {
         {skews.slice(0, NAMED_MAX).join('; that of ')}
         {others > 0 && `; ${others} more ${others === 1 ? 'is' : 'are'} off`}.
       </span>
-      <button
-        type="button"
-        class="small"
-        onClick={() => change({ skew: isAdjusting.value ? 'off' : undefined }, true)}
-      >
+      <Button class="small" onClick={() => change({ skew: isAdjusting.value ? 'off' : undefined }, true)}>
         {isAdjusting.value ? 'Show recorded times' : 'Adjust times'}
-      </button>
+      </Button>
     </output>
   );
 }

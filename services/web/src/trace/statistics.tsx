@@ -3,7 +3,7 @@
 import { useSignal } from '@preact/signals';
 import { useMemo } from 'preact/hooks';
 import { change } from '../route.ts';
-import { Card, ServiceName } from '../shell/components.tsx';
+import { Button, Card, Segmented, ServiceName } from '../shell/components.tsx';
 import { duration, percent } from '../time.ts';
 import { useServiceColours } from './colours.ts';
 import type { Part } from './critical.ts';
@@ -43,6 +43,7 @@ export function groupsOf(trace: Trace, critical: Part[], byName: boolean): Group
 }
 
 const ROWS_MAX = 1_000;
+const GROUPINGS = { service: 'Services', operation: 'Operations' };
 
 type Column = 'critical' | 'own' | 'spans' | 'errors' | 'longest';
 const TITLES: Record<Column, [string, string]> = {
@@ -55,8 +56,9 @@ const TITLES: Record<Column, [string, string]> = {
 
 export function Statistics({ trace, critical }: { trace: Trace; critical: Part[] }) {
   const order = useSignal<Column>('critical');
-  const byName = useSignal(false);
-  const groups = useMemo(() => groupsOf(trace, critical, byName.value), [trace, byName.value]);
+  const groupBy = useSignal<keyof typeof GROUPINGS>('service');
+  const byName = groupBy.value === 'operation';
+  const groups = useMemo(() => groupsOf(trace, critical, byName), [trace, byName]);
   const sorted = [...groups].sort((a, b) => b[order.value] - a[order.value]).slice(0, ROWS_MAX);
   const colours = useServiceColours(trace);
   const waited = Math.max(
@@ -64,14 +66,7 @@ export function Statistics({ trace, critical }: { trace: Trace; critical: Part[]
     groups.reduce((sum, group) => sum + group.critical, 0),
   );
   const grouping = (
-    <div class="segmented">
-      <button type="button" aria-pressed={!byName.value} onClick={() => (byName.value = false)}>
-        Services
-      </button>
-      <button type="button" aria-pressed={byName.value} onClick={() => (byName.value = true)}>
-        Operations
-      </button>
-    </div>
+    <Segmented options={GROUPINGS} selected={groupBy.value} onSelect={next => (groupBy.value = next)} />
   );
   const hint = groups.length > ROWS_MAX && `the first ${ROWS_MAX} of ${groups.length}`;
   return (
@@ -79,12 +74,12 @@ export function Statistics({ trace, critical }: { trace: Trace; critical: Part[]
       <table>
         <thead>
           <tr>
-            <th>{byName.value ? 'Operation' : 'Service'}</th>
+            <th>{byName ? 'Operation' : 'Service'}</th>
             {(Object.keys(TITLES) as Column[]).map(key => (
               <th key={key} class="number" aria-sort={order.value === key ? 'descending' : undefined}>
-                <button type="button" title={TITLES[key][1]} onClick={() => (order.value = key)}>
+                <Button title={TITLES[key][1]} onClick={() => (order.value = key)}>
                   {TITLES[key][0]}
-                </button>
+                </Button>
               </th>
             ))}
           </tr>
@@ -96,14 +91,13 @@ export function Statistics({ trace, critical }: { trace: Trace; critical: Part[]
             return (
               <tr key={`${group.service}/${group.name}`}>
                 <td>
-                  <button
-                    type="button"
+                  <Button
                     class="plain"
                     title="Find these spans"
                     onClick={() => change({ tab: undefined, find: name ?? service })}
                   >
                     <ServiceName name={service} plain /> {name && <span class="cut faint">{name}</span>}
-                  </button>
+                  </Button>
                 </td>
                 <td class="number">
                   {duration(group.critical)}{' '}

@@ -1,7 +1,6 @@
 // The waterfall with its overview and controls, and the panel of the selected span.
 import { useEffect } from 'preact/hooks';
-import { Fact } from '../shell/components.tsx';
-import { Icon } from '../shell/icon.tsx';
+import { Button, Fact, IconButton } from '../shell/components.tsx';
 import { Popover } from '../shell/popover.tsx';
 import { Finder } from './finder.tsx';
 import { KEYS, keys } from './keys.ts';
@@ -41,35 +40,31 @@ export function TimelineControls({ view }: { view: View }) {
     <div class="toolbar">
       <Finder view={view} />
       {view.repeats.size > 0 && (
-        <button type="button" aria-pressed={areFolded} onClick={() => foldRepeats(view, !areFolded)}>
+        <Button aria-pressed={areFolded} onClick={() => foldRepeats(view, !areFolded)}>
           Fold repeats
-        </button>
+        </Button>
       )}
       {view.shortened.gaps.length > 0 && (
-        <button type="button" aria-pressed={areShortened} onClick={() => shortenGaps(view, !areShortened)}>
+        <Button aria-pressed={areShortened} onClick={() => shortenGaps(view, !areShortened)}>
           Shorten gaps
-        </button>
+        </Button>
       )}
       <span class="segmented">
-        <button
-          type="button"
+        <IconButton
+          icon="minus"
           title="Fold one level (p)"
           aria-label="Fold one level"
           onClick={() => fold(view, -1)}
-        >
-          <Icon name="minus" />
-        </button>
-        <button
-          type="button"
+        />
+        <IconButton
+          icon="plus"
           title="Unfold one level (o)"
           aria-label="Unfold one level"
           onClick={() => fold(view, 1)}
-        >
-          <Icon name="plus" />
-        </button>
-        <button type="button" title="Unfold all ([)" onClick={() => fold(view, Infinity)}>
+        />
+        <Button title="Unfold all ([)" onClick={() => fold(view, Infinity)}>
           All
-        </button>
+        </Button>
       </span>
       <Popover class="wide" title="Keys" label="?">
         {() => (

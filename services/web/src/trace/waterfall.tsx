@@ -1,10 +1,11 @@
 // The waterfall: a canvas of the size of the window, in front of a scrollbar for all rows.
 import { signal, useSignal } from '@preact/signals';
 import { useEffect, useId, useLayoutEffect, useRef } from 'preact/hooks';
+import { useSize } from '../chart/size.ts';
 import { duration } from '../time.ts';
 import { useServiceColours } from './colours.ts';
 import { KINDS } from './otlp.ts';
-import { isError, nameOf, peerOf, queueWaitOf, serviceOf } from './outline.ts';
+import { hasChildren, isError, nameOf, peerOf, queueWaitOf, serviceOf } from './outline.ts';
 import { indentOf, inkOf, paint, ROW, RULER, type Scene } from './paint.ts';
 import { repeatedName } from './repeats.ts';
 import { rowOf } from './rows.ts';
@@ -97,7 +98,7 @@ export function Waterfall({ view, height: fixedHeight, onOpen }: WaterfallProps)
     const { x, span } = spanAt(event);
     if (span < 0) return;
     const indent = indentOf(trace.depth[span] ?? 0, split);
-    const isOnArrow = x > indent - 6 && x < indent + 10 && (trace.after[span] ?? 0) > span + 1;
+    const isOnArrow = x > indent - 6 && x < indent + 10 && hasChildren(trace, span);
     if (isOnArrow || scene.repeats.has(span)) toggle(view, span);
     else if (onOpen) onOpen(span);
     else select(view, span);
@@ -146,7 +147,7 @@ export function Waterfall({ view, height: fixedHeight, onOpen }: WaterfallProps)
         }}
         onDblClick={event => {
           const { span } = spanAt(event);
-          if (span >= 0 && (trace.after[span] ?? 0) > span + 1) toggle(view, span);
+          if (span >= 0 && hasChildren(trace, span)) toggle(view, span);
         }}
       >
         <canvas ref={canvas} style={{ width: `${width}px`, height: `${height}px` }} />
@@ -160,7 +161,7 @@ export function Waterfall({ view, height: fixedHeight, onOpen }: WaterfallProps)
             aria-selected="true"
             aria-level={(trace.depth[at] ?? 0) + 1}
             aria-expanded={
-              scene.repeats.has(at) ? false : (trace.after[at] ?? 0) > at + 1 ? !folded.value[at] : undefined
+              scene.repeats.has(at) ? false : hasChildren(trace, at) ? !folded.value[at] : undefined
             }
           >
             {describe(view, at)}
@@ -169,24 +170,6 @@ export function Waterfall({ view, height: fixedHeight, onOpen }: WaterfallProps)
       </div>
     </div>
   );
-}
-
-/** The size of an element within its scrollbar, as it changes. */
-function useSize() {
-  const element = useRef<HTMLDivElement>(null);
-  const size = useSignal({ width: 0, height: 0 });
-  useEffect(() => {
-    const observer = new ResizeObserver(([entry]) => {
-      if (entry)
-        size.value = {
-          width: Math.floor(entry.contentRect.width),
-          height: Math.floor(entry.contentRect.height),
-        };
-    });
-    if (element.current) observer.observe(element.current);
-    return () => observer.disconnect();
-  }, []);
-  return [element, size.value] as const;
 }
 
 function describe({ trace, foldedRepeats }: View, at: number): string {

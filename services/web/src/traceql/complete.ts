@@ -9,8 +9,6 @@ import { type Context, contextAt } from './context.ts';
 import { fieldName, fieldOfKey } from './keys.ts';
 import { SERVICE_FIELD } from './syntax.ts';
 
-export { fieldName };
-
 export interface Completion {
   text: string;
   /** What is shown beside it. */

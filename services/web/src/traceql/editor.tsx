@@ -2,7 +2,9 @@
 import { useSignal } from '@preact/signals';
 import { useEffect, useId, useRef } from 'preact/hooks';
 import type { Refusal } from '../api.ts';
+import { Button } from '../shell/components.tsx';
 import { Icon } from '../shell/icon.tsx';
+import { Alert } from '../shell/notices.tsx';
 import { type Completion, complete } from './complete.ts';
 import { offsetOf, tokens } from './tokens.ts';
 
@@ -87,9 +89,9 @@ export function Editor({ value, error, onSubmit }: Props) {
             onBlur={() => menu.close()}
           />
         </div>
-        <button type="button" class="primary" onClick={submit}>
+        <Button class="primary" onClick={submit}>
           Search
-        </button>
+        </Button>
       </div>
       {menu.options.length > 0 && (
         <div class="completions" id={list} role="listbox" aria-label="Completions">
@@ -110,11 +112,7 @@ export function Editor({ value, error, onSubmit }: Props) {
           ))}
         </div>
       )}
-      {shownError && (
-        <p class="wrong" role="alert">
-          {shownError.message}
-        </p>
-      )}
+      <Alert class="wrong" text={shownError?.message} />
     </search>
   );
 }

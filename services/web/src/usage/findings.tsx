@@ -1,7 +1,7 @@
 // Broken instrumentation, service by service.
 import type { InstrumentationFault, InstrumentationFinding, UsageResponse } from '../generated/api.ts';
 import { change, href, scopeKey } from '../route.ts';
-import { Badge, Card, ServiceName, type Tone } from '../shell/components.tsx';
+import { Badge, Button, Card, ServiceName, type Tone } from '../shell/components.tsx';
 import { Empty } from '../shell/notices.tsx';
 import { countOf, exactCount } from '../time.ts';
 import { Rule } from './rule.tsx';
@@ -29,14 +29,13 @@ export function Findings({ found }: { found: UsageResponse }) {
   const shown = total > findings.length ? `${findings.length} of ${exactCount(total)} ` : '';
   const hint = `${shown}in ${inspected < spans ? 'a sample of' : 'all'} ${exactCount(inspected)} spans`;
   const more = found.quick && (
-    <button
-      type="button"
+    <Button
       class="small"
       title="The sample may lack rare services. A larger one takes some seconds."
       onClick={() => change({ thorough: '1' })}
     >
       Inspect all services
-    </button>
+    </Button>
   );
   return (
     <Card title="Broken instrumentation" hint={hint} actions={more} class="usage-findings" flush>

@@ -8,8 +8,8 @@ import { useLoad, useRange } from '../load.ts';
 import { change, href, NONE, place, scopeKey } from '../route.ts';
 import { ALL_SCOPES, scopeOf, serviceLabel } from '../scope.ts';
 import { dark } from '../settings.ts';
-import { Card, PageHeader, ServiceName, Skeleton, Stat } from '../shell/components.tsx';
-import { Empty, Failure, Lacking, Warning } from '../shell/notices.tsx';
+import { Button, Card, Datalist, PageHeader, ServiceName, SkeletonCard, Stat } from '../shell/components.tsx';
+import { EmptyCard, Failure, Lacking, Warning } from '../shell/notices.tsx';
 import { bytes, countComplete, exactCount, short } from '../time.ts';
 import { Findings } from './findings.tsx';
 import { Stored } from './stored.tsx';
@@ -43,31 +43,22 @@ export function UsagePage() {
           defaultValue={service}
           onChange={event => change({ service: event.currentTarget.value })}
         />
-        <datalist id="usage-services">
-          {[...new Set(found?.services.map(each => each.service || NONE))].map(name => (
-            <option key={name} value={name} />
-          ))}
-        </datalist>
+        <Datalist
+          id="usage-services"
+          values={[...new Set(found?.services.map(each => each.service || NONE))]}
+        />
         {service && (
-          <button type="button" onClick={() => change({ service: undefined, ...ALL_SCOPES })}>
-            All services
-          </button>
+          <Button onClick={() => change({ service: undefined, ...ALL_SCOPES })}>All services</Button>
         )}
       </PageHeader>
       {error && <Failure error={error} />}
       <Lacking of={found} />
       <Warning of={found} />
-      {loading && !found && (
-        <Card>
-          <Skeleton lines={6} />
-        </Card>
-      )}
+      {loading && !found && <SkeletonCard lines={6} />}
       {found?.services_total === 0 && (
-        <Card>
-          <Empty title="Nothing in this time range">
-            <p class="faint">{found.suggestion}</p>
-          </Empty>
-        </Card>
+        <EmptyCard title="Nothing in this time range">
+          <p class="faint">{found.suggestion}</p>
+        </EmptyCard>
       )}
       {found && found.services_total > 0 && (
         <>
@@ -98,13 +89,9 @@ function Overview({ found }: { found: UsageResponse }) {
   }, [found, dark.value]);
   const [trend, faults] = [changeOf(found), found.findings_total];
   const show = (
-    <button
-      type="button"
-      class="small"
-      onClick={() => document.querySelector('.usage-findings')?.scrollIntoView()}
-    >
+    <Button class="small" onClick={() => document.querySelector('.usage-findings')?.scrollIntoView()}>
       Show
-    </button>
+    </Button>
   );
   return (
     <Card class="usage-overview">

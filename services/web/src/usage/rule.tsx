@@ -1,6 +1,7 @@
 // A rule to paste into the configuration.
 import type { SuggestedRule } from '../generated/api.ts';
 import { Copy } from '../shell/copy.tsx';
+import { Advice } from '../shell/notices.tsx';
 
 export function Rule({ rule }: { rule: SuggestedRule }) {
   return (
@@ -10,7 +11,7 @@ export function Rule({ rule }: { rule: SuggestedRule }) {
         <Copy text={rule.yaml} title="Copy the rule" />
       </div>
       <p class="faint">
-        {rule.effect.split('`').map((part, at) => (at % 2 ? <code key={part}>{part}</code> : part))}
+        <Advice text={rule.effect} />
       </p>
     </div>
   );

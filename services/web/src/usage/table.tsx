@@ -1,10 +1,10 @@
 // The largest services, operations or attributes, each with the rule that would shrink it.
-import { useSignal } from '@preact/signals';
 import type { ComponentChildren } from 'preact';
 import { Spark } from '../chart/spark.tsx';
 import type { SuggestedRule, UsageResponse } from '../generated/api.ts';
-import { Card } from '../shell/components.tsx';
+import { Button, Card } from '../shell/components.tsx';
 import { countComplete, percent } from '../time.ts';
+import { useToggle } from '../toggle.ts';
 import { Rule } from './rule.tsx';
 import { bordersOf, changeOf, ratesOf, sizeOf, type Volume } from './volume.ts';
 
@@ -27,17 +27,10 @@ interface Props {
 }
 
 export function UsageTable({ title, hint, columns, rows, found }: Props) {
-  const isExpanded = useSignal(false);
+  const [isExpanded, toggle] = useToggle();
   if (rows.length === 0) return null;
   const expand = rows.length > ROWS_AT_FIRST && (
-    <button
-      type="button"
-      onClick={() => {
-        isExpanded.value = !isExpanded.value;
-      }}
-    >
-      Show {isExpanded.value ? 'fewer' : rows.length}
-    </button>
+    <Button onClick={toggle}>Show {isExpanded ? 'fewer' : rows.length}</Button>
   );
   return (
     <Card title={title} hint={<span class="wide">{hint}</span>} actions={expand} flush>
@@ -62,7 +55,7 @@ export function UsageTable({ title, hint, columns, rows, found }: Props) {
           </tr>
         </thead>
         <tbody>
-          {rows.slice(0, isExpanded.value ? undefined : ROWS_AT_FIRST).map(row => (
+          {rows.slice(0, isExpanded ? undefined : ROWS_AT_FIRST).map(row => (
             <Row key={row.key} row={row} found={found} />
           ))}
         </tbody>
@@ -72,7 +65,7 @@ export function UsageTable({ title, hint, columns, rows, found }: Props) {
 }
 
 function Row({ row: { name, counts, item }, found }: { row: UsageRow; found: UsageResponse }) {
-  const isOpen = useSignal(false);
+  const [isOpen, toggle] = useToggle();
   const [share, borders] = [Math.min(1, item.bytes / found.bytes), bordersOf(found)];
   const rates = ratesOf(item, borders).slice(0, countComplete(borders.slice(1), 0));
   return (
@@ -100,20 +93,13 @@ function Row({ row: { name, counts, item }, found }: { row: UsageRow; found: Usa
         <td class="number wide">{changeOf(item) ?? '–'}</td>
         <td class="number">
           {item.rule && (
-            <button
-              type="button"
-              class="small"
-              aria-expanded={isOpen.value}
-              onClick={() => {
-                isOpen.value = !isOpen.value;
-              }}
-            >
+            <Button class="small" aria-expanded={isOpen} onClick={toggle}>
               Shrink
-            </button>
+            </Button>
           )}
         </td>
       </tr>
-      {isOpen.value && item.rule && (
+      {isOpen && item.rule && (
         <tr>
           <td colSpan={counts.length + 6}>
             <Rule rule={item.rule} />

@@ -1,11 +1,12 @@
 // A list of attributes. Each value can be copied and searched for; JSON, SQL and stack traces are formatted.
-import { useSignal } from '@preact/signals';
 import { useMemo } from 'preact/hooks';
 import type { KeyValue } from '../../api.ts';
 import { DATABASE_SYSTEM } from '../../generated/attributes.ts';
 import { href, span } from '../../route.ts';
+import { Button } from '../../shell/components.tsx';
 import { Copy } from '../../shell/copy.tsx';
 import { Icon } from '../../shell/icon.tsx';
+import { useToggle } from '../../toggle.ts';
 import { Limited } from '../limited.tsx';
 import { AttributeLinks } from './outbound-links.tsx';
 import { foldStack } from './stack.ts';
@@ -75,18 +76,18 @@ function languageOf({ key, value }: KeyValue, text: string): Language | undefine
 
 function Attribute(props: { pair: KeyValue; pairs: KeyValue[]; search: string | undefined; system: string }) {
   const { pair, pairs, search, system } = props;
-  const isRaw = useSignal(false);
+  const [isRaw, toggle] = useToggle();
   const text = useMemo(() => rawText(pair.value), [pair.value]);
   const language = languageOf(pair, text);
   const stack = useMemo(() => (language ? undefined : foldStack(text)), [text, language]);
   const formatted = useFormatted(text, language, system);
   const isBlock = formatted !== undefined || text.length > INLINE_CHARS_MAX || text.includes('\n');
-  const pretty = isRaw.value ? undefined : formatted;
+  const pretty = isRaw ? undefined : formatted;
   return (
     <div class={isBlock ? 'span-attribute block' : 'span-attribute'}>
       <dt>{breakable(pair.key)}</dt>
       <dd class="span-value">
-        {stack && !isRaw.value ? (
+        {stack && !isRaw ? (
           <StackTrace blocks={stack} />
         ) : text === '' ? (
           <i class="faint">empty</i>
@@ -97,14 +98,9 @@ function Attribute(props: { pair: KeyValue; pairs: KeyValue[]; search: string | 
       </dd>
       <dd class="span-actions">
         {(stack || formatted) && (
-          <button
-            type="button"
-            class="small"
-            aria-pressed={isRaw.value}
-            onClick={() => (isRaw.value = !isRaw.value)}
-          >
+          <Button class="small" aria-pressed={isRaw} onClick={toggle}>
             Raw
-          </button>
+          </Button>
         )}
         <Copy text={text} title="Copy the value" />
         {search && (

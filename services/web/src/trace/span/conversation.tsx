@@ -1,24 +1,24 @@
 // The messages of a language model's span, as a conversation.
 import { useSignal } from '@preact/signals';
 import { useMemo } from 'preact/hooks';
-import { textOf } from '../../api.ts';
-import { Badge, Stat } from '../../shell/components.tsx';
+import { attribute, textOf } from '../../api.ts';
+import { Badge, Button, Stat } from '../../shell/components.tsx';
 import { Copy } from '../../shell/copy.tsx';
-import { countOf } from '../../time.ts';
+import { countOf, exactCount } from '../../time.ts';
+import { useToggle } from '../../toggle.ts';
 import { Limited } from '../limited.tsx';
 import type { SentSpan } from '../whole.ts';
 import { Attributes } from './attributes.tsx';
 import { isMessageAttribute } from './genai.ts';
 import { type Message, type MessagePart, readMessages, readUsage } from './messages.ts';
 import { LongText, looksLikeJson, useFormatted } from './text.tsx';
-import { attribute } from './values.ts';
 
 /** A long conversation opens with its first message and its last ones, which the span is about. */
 const LAST_SHOWN = 8;
 const STEP = 100;
 
 export function Conversation({ span, at }: { span: SentSpan; at: number }) {
-  const isRaw = useSignal(false);
+  const [isRaw, toggle] = useToggle();
   const last = useSignal(LAST_SHOWN);
   const messages = useMemo(() => readMessages(span), [span]);
   const raw = useMemo(() => (span.attributes ?? []).filter(({ key }) => isMessageAttribute(key)), [span]);
@@ -30,22 +30,17 @@ export function Conversation({ span, at }: { span: SentSpan; at: number }) {
       <div class="row">
         <code class="cut">{textOf(model)}</code>
         {raw.length > 0 && (
-          <button
-            type="button"
-            class="small"
-            aria-pressed={isRaw.value}
-            onClick={() => (isRaw.value = !isRaw.value)}
-          >
+          <Button class="small" aria-pressed={isRaw} onClick={toggle}>
             Raw
-          </button>
+          </Button>
         )}
       </div>
       <div class="stats">
         {readUsage(span).map(([label, count]) => (
-          <Stat key={label} label={label} value={count.toLocaleString('en')} />
+          <Stat key={label} label={label} value={exactCount(count)} />
         ))}
       </div>
-      {isRaw.value ? (
+      {isRaw ? (
         <Attributes scope="span" pairs={raw} at={at} />
       ) : (
         <>
@@ -55,9 +50,9 @@ export function Conversation({ span, at }: { span: SentSpan; at: number }) {
             <p class="faint">No messages were recorded.</p>
           )}
           {skipped > 0 && (
-            <button type="button" class="small" onClick={() => (last.value += STEP)}>
+            <Button class="small" onClick={() => (last.value += STEP)}>
               Show earlier ({countOf(skipped, 'message')})
-            </button>
+            </Button>
           )}
           {messages.slice(1 + skipped).map((message, number) => (
             <MessageView key={skipped + number} message={message} />

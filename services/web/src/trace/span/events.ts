@@ -1,8 +1,8 @@
 // The name and the message of an event or a log record. The server's list of logs has the same rules.
-import type { KeyValue } from '../../api.ts';
+import { attribute, type KeyValue } from '../../api.ts';
 import { EVENT_NAME, LOG_LEVEL, LOG_MESSAGE } from '../../generated/attributes.ts';
 import type { SentEvent } from '../whole.ts';
-import { attribute, firstText, jsonOf, rawText } from './values.ts';
+import { firstText, jsonOf, rawText } from './values.ts';
 
 const UNNAMED = 'log';
 

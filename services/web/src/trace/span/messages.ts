@@ -1,11 +1,11 @@
 // Reads the messages of a language model's span, in the forms that the `gen_ai` conventions have had.
 import { type Node, type ParseError, parseTree } from 'jsonc-parser';
-import { type KeyValue, textOf } from '../../api.ts';
+import { attribute, type KeyValue, textOf } from '../../api.ts';
 import { LOG_MESSAGE, LOG_SEVERITY } from '../../generated/attributes.ts';
 import type { SentSpan } from '../whole.ts';
 import { eventName } from './events.ts';
 import { MESSAGE_EVENT } from './genai.ts';
-import { attribute, jsonOf, rawText } from './values.ts';
+import { jsonOf, rawText } from './values.ts';
 
 export interface MessagePart {
   kind: 'text' | 'reasoning' | 'tool call' | 'tool result' | 'other';

@@ -10,12 +10,12 @@ import {
   LOG_UNMATCHED,
 } from '../../generated/attributes.ts';
 import { type Loaded, useLoad } from '../../load.ts';
-import { Badge, Fact, ServiceName, Skeleton } from '../../shell/components.tsx';
+import { Badge, Button, Fact, IconButton, ServiceName, Skeleton } from '../../shell/components.tsx';
 import { Copy } from '../../shell/copy.tsx';
-import { Icon } from '../../shell/icon.tsx';
 import { lazy } from '../../shell/lazy.tsx';
 import { Failure } from '../../shell/notices.tsx';
 import { duration } from '../../time.ts';
+import { useToggle } from '../../toggle.ts';
 import { When } from '../../when.tsx';
 import { Limited } from '../limited.tsx';
 import { BacklinkList, LinkList, useBacklinks } from '../links.tsx';
@@ -43,7 +43,7 @@ interface SpanProps {
 
 export function SpanPanel({ view, at, hasBacklinks }: SpanProps) {
   const { trace } = view;
-  const isMaximised = useSignal(false);
+  const [isMaximised, toggle] = useToggle();
   const kind = KINDS[trace.kind[at] ?? 0];
   const id = trace.ids[at] ?? '';
   const loaded = useLoad(id, abort => loadSpans(trace.id, [id], abort));
@@ -52,26 +52,22 @@ export function SpanPanel({ view, at, hasBacklinks }: SpanProps) {
   const load: Loaded<Detail[]> = isOther ? { loading: true } : loaded;
   const scope = load.value?.[0] && scopeOfSpan(load.value[0]);
   return (
-    <aside class={isMaximised.value ? 'card span-panel maximised' : 'card span-panel'} aria-label="Span">
+    <aside class={isMaximised ? 'card span-panel maximised' : 'card span-panel'} aria-label="Span">
       <header>
         <div>
           <h2 title={nameOf(trace, at)}>{nameOf(trace, at)}</h2>
           <p class="row">
-            <ServiceName name={trace.services[trace.service[at] ?? 0] ?? ''} {...(scope && { scope })} />
+            <ServiceName name={trace.services[trace.service[at] ?? 0] ?? ''} scope={scope} />
             {kind && <Badge>{kind}</Badge>}
           </p>
         </div>
-        <button
-          type="button"
+        <IconButton
+          icon={isMaximised ? 'down' : 'up'}
           class="icon span-maximise"
-          title={isMaximised.value ? 'Make smaller' : 'Fill the screen'}
-          onClick={() => (isMaximised.value = !isMaximised.value)}
-        >
-          <Icon name={isMaximised.value ? 'down' : 'up'} />
-        </button>
-        <button type="button" class="icon" title="Close (Esc)" onClick={() => select(view, -1)}>
-          <Icon name="close" />
-        </button>
+          title={isMaximised ? 'Make smaller' : 'Fill the screen'}
+          onClick={toggle}
+        />
+        <IconButton icon="close" class="icon" title="Close (Esc)" onClick={() => select(view, -1)} />
       </header>
       <SpanBody key={id} {...{ view, at, hasBacklinks, load }} />
     </aside>
@@ -147,9 +143,9 @@ function Facts({ view, at }: { view: View; at: number }) {
       {peer && <Fact label="Peer">{peer}</Fact>}
       {parent >= 0 && (
         <Fact label="Parent">
-          <button type="button" class="plain" onClick={() => select(view, parent)}>
+          <Button class="plain" onClick={() => select(view, parent)}>
             <span class="cut">{nameOf(trace, parent)}</span>
-          </button>
+          </Button>
         </Fact>
       )}
       {parent === -2 && <Fact label="Parent">not received</Fact>}

@@ -1,5 +1,7 @@
 // A stack trace with its messages, and most of its frames folded.
-import { useSignal } from '@preact/signals';
+import { Button } from '../../shell/components.tsx';
+import { exactCount } from '../../time.ts';
+import { useToggle } from '../../toggle.ts';
 import { Limited } from '../limited.tsx';
 import { FrameLinks } from './outbound-links.tsx';
 import type { StackBlock } from './stack.ts';
@@ -16,7 +18,7 @@ export function StackTrace({ blocks }: { blocks: StackBlock[] }) {
 }
 
 function Block({ block: { kind, entries } }: { block: StackBlock }) {
-  const isOpen = useSignal(false);
+  const [isOpen, toggle] = useToggle();
   if (kind === 'message') {
     return (
       <div class="span-stack-message">
@@ -27,16 +29,11 @@ function Block({ block: { kind, entries } }: { block: StackBlock }) {
   return (
     <div class="span-frames">
       {kind === 'folded' && (
-        <button
-          type="button"
-          class="plain"
-          aria-expanded={isOpen.value}
-          onClick={() => (isOpen.value = !isOpen.value)}
-        >
-          {isOpen.value ? 'Hide' : 'Show'} {entries.length.toLocaleString('en')} frames
-        </button>
+        <Button class="plain" aria-expanded={isOpen} onClick={toggle}>
+          {isOpen ? 'Hide' : 'Show'} {exactCount(entries.length)} frames
+        </Button>
       )}
-      {(kind === 'frames' || isOpen.value) && (
+      {(kind === 'frames' || isOpen) && (
         <Limited items={entries} limit={300}>
           {(frame, at) =>
             frame.length > FRAME_CHARS_MAX ? (

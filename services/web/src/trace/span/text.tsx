@@ -1,6 +1,7 @@
 // Texts of any length: only their beginning is laid out until the viewer asks for more.
 import { useSignal } from '@preact/signals';
 import { useLoad } from '../../load.ts';
+import { Button } from '../../shell/components.tsx';
 import { countOf } from '../../time.ts';
 import { beginningOf } from './values.ts';
 
@@ -35,14 +36,14 @@ export function LongText({ text, language }: { text: string; language?: Language
         {left > 0 && '…'}
       </div>
       {left > 0 && (
-        <button type="button" class="plain span-more" onClick={() => steps.value++}>
+        <Button class="plain span-more" onClick={() => steps.value++}>
           Show more ({countOf(left, 'character')} left)
-        </button>
+        </Button>
       )}
       {steps.value > 0 && (
-        <button type="button" class="plain span-more" onClick={() => (steps.value = 0)}>
+        <Button class="plain span-more" onClick={() => (steps.value = 0)}>
           Show less
-        </button>
+        </Button>
       )}
     </>
   );

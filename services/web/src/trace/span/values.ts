@@ -1,16 +1,13 @@
 // Attribute values: as exact text, and as a TraceQL filter that finds them.
-import { type AnyValue, type KeyValue, textOf } from '../../api.ts';
+import { type AnyValue, attribute, type KeyValue, textOf } from '../../api.ts';
 import { fieldName } from '../../traceql/keys.ts';
-import { quote } from '../../traceql/syntax.ts';
+import { escapeRegex, quote } from '../../traceql/syntax.ts';
 
 export type Scope = 'span' | 'resource' | 'event' | 'link' | 'instrumentation';
 
 /** Longer strings are searched by their beginning, as a query must fit into a URL. */
 const LITERAL_CHARS_MAX = 800;
 const ELEMENTS_MAX = 8;
-
-export const attribute = (pairs: KeyValue[] | undefined, key: string) =>
-  pairs?.find(pair => pair.key === key)?.value;
 
 /** The text of the first of these attributes that has one. */
 export const firstText = (pairs: KeyValue[] | undefined, keys: string[]) =>
@@ -40,7 +37,7 @@ export const beginningOf = (text: string, length: number) =>
 function comparison({ stringValue, intValue, doubleValue, boolValue }: AnyValue): string | undefined {
   if (stringValue !== undefined) {
     if (stringValue.length <= LITERAL_CHARS_MAX) return `= ${quote(stringValue)}`;
-    const prefix = beginningOf(stringValue, LITERAL_CHARS_MAX / 2).replace(/[\\^$.*+?()[\]{}|]/g, '\\$&');
+    const prefix = escapeRegex(beginningOf(stringValue, LITERAL_CHARS_MAX / 2));
     return `=~ ${quote(`${prefix}.*`)}`;
   }
   if (doubleValue !== undefined) {

@@ -1,1 +1,0 @@
-import{f as n,g as r,i as s}from"./chunk-TBSQQKED.js";function f(){let e=s(null),[o,c]=n(0);return r(()=>{if(!e.current)return;let t=new ResizeObserver(([u])=>c(Math.floor(u?.contentRect.width??0)));return t.observe(e.current),()=>t.disconnect()},[]),[e,o]}export{f as a};
