@@ -14,3 +14,8 @@ pub(crate) mod reserved_body;
 pub(crate) mod response;
 pub(crate) mod results_cache;
 pub(crate) mod tenant;
+
+#[cfg(test)]
+pub(crate) fn header_map(pairs: &[(&str, &str)]) -> http::HeaderMap {
+    pairs.iter().map(|(name, value)| (name.parse().unwrap(), value.parse().unwrap())).collect()
+}

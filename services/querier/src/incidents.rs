@@ -30,11 +30,11 @@ use http::{Method, StatusCode, header};
 use self::markdown::format_markdown;
 use self::report::{build_report, state_of};
 use crate::http::admission::run_limited;
-use crate::http::error::ApiError;
+use crate::http::error::{ApiError, require_method};
 use crate::http::query::{QueryHandler, QueryOutcome};
 use crate::http::query_string::QueryParams;
 use crate::http::response::serialize_json;
-use crate::http::tenant::request_tenants;
+use crate::http::tenant::{request_tenants, single_tenant};
 use crate::mcp::origin::ui_base_url;
 use crate::owners::is_owner;
 use crate::scope::resolve_scope;
@@ -290,7 +290,7 @@ async fn show(
 ) -> Response {
     run_limited(&api, "incident", &head.headers, async {
         if ![Method::GET, Method::HEAD].contains(&head.method) {
-            return Err(ApiError::new(StatusCode::METHOD_NOT_ALLOWED, "use GET"));
+            return Err(ApiError::wrong_method("GET"));
         }
         let tenants = request_tenants(&head.headers, &api.config)?;
         let parameters = QueryParams::from_url(&head.uri)?;
@@ -315,13 +315,9 @@ async fn accept(
     head: Parts,
 ) -> Response {
     run_limited(&api, "accept_incident", &head.headers, async {
-        if head.method != Method::POST {
-            return Err(ApiError::new(StatusCode::METHOD_NOT_ALLOWED, "use POST"));
-        }
-        let tenants = request_tenants(&head.headers, &api.config)?;
-        let [tenant] = &tenants[..] else {
-            return Err(ApiError::bad_request("an incident belongs to a single tenant"));
-        };
+        require_method(&head.method, Method::POST)?;
+        let tenant =
+            &single_tenant(&head.headers, &api.config, "an incident belongs to a single tenant")?;
         let who = head.extensions.get::<Arc<Credential>>().map_or("", |who| who.name.as_str());
         let (id, now) = (parse_id(&id)?, api.deps.clock.now_unix());
         let parameters = QueryParams::from_url(&head.uri)?;

@@ -21,7 +21,7 @@ use http::{Method, StatusCode};
 
 use crate::http::admission::run_limited;
 use crate::http::body::parse_document;
-use crate::http::error::ApiError;
+use crate::http::error::{ApiError, require_method};
 use crate::http::response::serialize_json;
 use crate::http::tenant::single_tenant;
 use crate::state::{ApiRoute, QuerierState};
@@ -74,7 +74,7 @@ async fn list_or_add(State(api): State<Arc<QuerierState>>, head: Parts, body: By
                     ..rule.to_report_at(api.deps.clock.now_unix())
                 })
             }
-            _ => Err(ApiError::new(StatusCode::METHOD_NOT_ALLOWED, "use GET or POST")),
+            _ => Err(ApiError::wrong_method("GET or POST")),
         }
     })
     .await
@@ -86,9 +86,7 @@ async fn remove(
     head: Parts,
 ) -> Response {
     run_limited(&api, "unmute", &head.headers, async {
-        if head.method != Method::DELETE {
-            return Err(ApiError::new(StatusCode::METHOD_NOT_ALLOWED, "use DELETE"));
-        }
+        require_method(&head.method, Method::DELETE)?;
         let tenant = single_tenant(&head.headers, &api.config, SEVERAL_TENANTS)?;
         if !api.ruler.mutes(&tenant).await?.iter().any(|rule| rule.id == id) {
             let message = "there is no such mute rule; it may have ended, or be another tenant's";

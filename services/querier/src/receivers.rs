@@ -10,12 +10,12 @@ use clew_access::{OPERATE, READ, Route};
 use clew_api::receivers::{
     RECEIVERS_PATH, RECEIVERS_TEST_PATH, ReceiverTestRequest, ReceiverTestResponse,
 };
+use http::Method;
 use http::request::Parts;
-use http::{Method, StatusCode};
 
 use crate::http::admission::run_limited;
 use crate::http::body::parse_document;
-use crate::http::error::ApiError;
+use crate::http::error::{ApiError, require_method};
 use crate::http::response::serialize_json;
 use crate::http::tenant::single_tenant;
 use crate::state::{ApiRoute, QuerierState};
@@ -31,9 +31,7 @@ pub(crate) fn routes() -> Vec<ApiRoute> {
 
 async fn list(State(api): State<Arc<QuerierState>>, head: Parts) -> Response {
     run_limited(&api, "receivers", &head.headers, async {
-        if head.method != Method::GET {
-            return Err(ApiError::new(StatusCode::METHOD_NOT_ALLOWED, "use GET"));
-        }
+        require_method(&head.method, Method::GET)?;
         let tenant = single_tenant(&head.headers, &api.config, SEVERAL_TENANTS)?;
         serialize_json(&Box::pin(api.ruler.list_receivers(&tenant)).await)
     })
@@ -42,9 +40,7 @@ async fn list(State(api): State<Arc<QuerierState>>, head: Parts) -> Response {
 
 async fn send_test(State(api): State<Arc<QuerierState>>, head: Parts, body: Bytes) -> Response {
     run_limited(&api, "receivers_test", &head.headers, async {
-        if head.method != Method::POST {
-            return Err(ApiError::new(StatusCode::METHOD_NOT_ALLOWED, "use POST"));
-        }
+        require_method(&head.method, Method::POST)?;
         // Ignoring `?name=a` would page everybody.
         if head.uri.query().is_some_and(|query| !query.is_empty()) {
             return Err(ApiError::bad_request("name the receiver in the body: {\"name\": \"…\"}"));

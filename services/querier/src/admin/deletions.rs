@@ -25,7 +25,7 @@ use http::{Method, StatusCode};
 
 use super::deletion_warnings::find_warnings;
 use crate::http::admission::run_limited;
-use crate::http::error::ApiError;
+use crate::http::error::{ApiError, require_method};
 use crate::http::query_string::QueryParams;
 use crate::http::response::serialize_json;
 use crate::http::tenant::single_tenant;
@@ -217,10 +217,7 @@ pub(crate) async fn remove_tenant(State(api): State<Arc<QuerierState>>, head: Pa
 }
 
 fn check_allowed(api: &QuerierState, method: &Method, wanted: Method) -> Result<(), ApiError> {
-    if *method != wanted {
-        let message = format!("use {wanted}");
-        return Err(ApiError::new(StatusCode::METHOD_NOT_ALLOWED, message));
-    }
+    require_method(method, wanted)?;
     if !api.config.deletions_enabled {
         let message = "deletions are disabled (querier.deletions_enabled)";
         return Err(ApiError::new(StatusCode::FORBIDDEN, message));

@@ -19,7 +19,7 @@ use http::request::Parts;
 use http::{Method, StatusCode};
 
 use crate::http::admission::run_limited;
-use crate::http::error::ApiError;
+use crate::http::error::{ApiError, require_method};
 use crate::http::response::serialize_json;
 use crate::http::tenant::single_tenant;
 use crate::incidents;
@@ -33,9 +33,7 @@ const TITLES_AT_ONCE: usize = 32;
 
 pub(crate) async fn list_pins(State(api): State<Arc<QuerierState>>, head: Parts) -> Response {
     run_limited(&api, "pins", &head.headers, async {
-        if head.method != Method::GET {
-            return Err(ApiError::new(StatusCode::METHOD_NOT_ALLOWED, "use GET"));
-        }
+        require_method(&head.method, Method::GET)?;
         let tenant = single_tenant(&head.headers, &api.config, SEVERAL_TENANTS)?;
         let evidence = api.coordinator.evidence(&tenant).await?;
         let incidents = api.ruler.incidents(&tenant).await?;
@@ -82,12 +80,7 @@ pub(crate) async fn handle_pin(
             Method::GET => {}
             Method::PUT => Box::pin(set_pin(&api, &tenant, subject)).await?,
             Method::DELETE => api.coordinator.unpin(&tenant, subject).await?,
-            _ => {
-                return Err(ApiError::new(
-                    StatusCode::METHOD_NOT_ALLOWED,
-                    "use GET, PUT or DELETE",
-                ));
-            }
+            _ => return Err(ApiError::wrong_method("GET, PUT or DELETE")),
         }
         let evidence = api.coordinator.evidence(&tenant).await?;
         let pin = evidence.get(subject).and_then(|object| summarize(&evidence, object));

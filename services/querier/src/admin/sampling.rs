@@ -77,7 +77,7 @@ pub(crate) async fn handle_sampling(
             return Ok(with_etag(serialize_json(&document)?, version));
         }
         if head.method != Method::GET && head.method != Method::DELETE {
-            return Err(ApiError::new(StatusCode::METHOD_NOT_ALLOWED, "use GET, PUT or DELETE"));
+            return Err(ApiError::wrong_method("GET, PUT or DELETE"));
         }
         let known = api.coordinator.sampling(&tenant).await?.ok_or_else(|| {
             let message = "no sampling rules were set by API: those in compactor.sampling apply";

@@ -12,8 +12,8 @@ use clew_api::sampling::{CurrentSamplingRules, SamplingRulesSource, TARGET_PERCE
 use clew_model::TenantId;
 use clew_runtime::units::ByteSize;
 use clew_sampling::SamplingRuleSet;
+use http::Method;
 use http::request::Parts;
-use http::{Method, StatusCode};
 
 use super::sampling::{SEVERAL_TENANTS, check_rules, parse_body, version_of};
 use crate::http::admission::run_limited;
@@ -52,7 +52,7 @@ pub(crate) async fn handle_forecast(
             (Method::POST, Some(_)) => {
                 return Err(ApiError::bad_request("give either rules or target_percent"));
             }
-            _ => return Err(ApiError::new(StatusCode::METHOD_NOT_ALLOWED, "use GET or POST")),
+            _ => return Err(ApiError::wrong_method("GET or POST")),
         };
         let tenants = std::slice::from_ref(&tenant);
         let request = ForecastRequest {

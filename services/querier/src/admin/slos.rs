@@ -84,7 +84,7 @@ pub(crate) async fn handle_slo(
         let tenant =
             single_tenant(&head.headers, &api.config, "an SLO must belong to a single tenant")?;
         if ![Method::GET, Method::PUT, Method::DELETE].contains(&head.method) {
-            return Err(ApiError::new(StatusCode::METHOD_NOT_ALLOWED, "use GET, PUT or DELETE"));
+            return Err(ApiError::wrong_method("GET, PUT or DELETE"));
         }
         let what = format!("the SLO {name:?}");
         if head.method == Method::PUT {

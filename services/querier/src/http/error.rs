@@ -9,7 +9,7 @@ use clew_model::{ErrorKind, TenantError};
 use clew_runtime::error::http_status;
 use clew_runtime::units::HumanDuration;
 use clew_runtime::{ServiceError, memory_budget};
-use http::{HeaderValue, StatusCode, header};
+use http::{HeaderValue, Method, StatusCode, header};
 
 /// The default for `Retry-After`.
 const RETRY_AFTER_DEFAULT: Duration = Duration::from_secs(1);
@@ -47,6 +47,11 @@ impl ApiError {
         ApiError::new(StatusCode::BAD_REQUEST, message)
     }
 
+    /// `allowed` names the methods of the route, such as `GET or POST`.
+    pub(crate) fn wrong_method(allowed: &str) -> ApiError {
+        ApiError::new(StatusCode::METHOD_NOT_ALLOWED, format!("use {allowed}"))
+    }
+
     /// For requests that may succeed in a moment.
     pub(crate) fn unavailable(message: impl Into<String>) -> ApiError {
         let error = ApiError::new(StatusCode::SERVICE_UNAVAILABLE, message);
@@ -69,6 +74,10 @@ impl ApiError {
     }
 }
 
+pub(crate) fn require_method(given: &Method, wanted: Method) -> Result<(), ApiError> {
+    if *given == wanted { Ok(()) } else { Err(ApiError::wrong_method(wanted.as_str())) }
+}
+
 impl From<ServiceError> for ApiError {
     fn from(error: ServiceError) -> ApiError {
         let status = match is_evaluation_error(&error) {
@@ -86,20 +95,13 @@ impl From<ServiceError> for ApiError {
     }
 }
 
-impl From<TenantError> for ApiError {
-    fn from(error: TenantError) -> ApiError {
-        let status = match error {
-            TenantError::Missing => StatusCode::UNAUTHORIZED,
-            _ => StatusCode::BAD_REQUEST,
-        };
-        ApiError::new(status, error.to_string())
-    }
-}
-
 impl From<TenantsError> for ApiError {
     fn from(error: TenantsError) -> ApiError {
         match error {
-            TenantsError::Tenant(error) => error.into(),
+            TenantsError::Tenant(error @ TenantError::Missing) => {
+                ApiError::new(StatusCode::UNAUTHORIZED, error.to_string())
+            }
+            TenantsError::Tenant(error) => ApiError::bad_request(error.to_string()),
             other => ApiError::bad_request(other.to_string()),
         }
     }

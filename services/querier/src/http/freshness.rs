@@ -74,17 +74,14 @@ pub(crate) async fn report_freshness(
 
 #[cfg(test)]
 mod tests {
-    use http::{HeaderName, HeaderValue};
-
     use super::*;
+    use crate::http::header_map;
 
     #[test]
     fn alert_rules_accept_no_age() {
-        let seconds = |parameter: Option<u64>, headers: &[(&'static str, &'static str)]| {
-            let headers = HeaderMap::from_iter(headers.iter().map(|(name, value)| {
-                (HeaderName::from_static(name), HeaderValue::from_static(value))
-            }));
-            let age = accepted_age(parameter.map(Duration::from_secs), &headers).unwrap();
+        let seconds = |parameter: Option<u64>, headers: &[(&str, &str)]| {
+            let age =
+                accepted_age(parameter.map(Duration::from_secs), &header_map(headers)).unwrap();
             age.map(|age| age.as_secs())
         };
         let (age, alert) = (("x-clew-max-age", "30s"), ("fromalert", "true"));

@@ -160,16 +160,13 @@ mod tests {
     use clew_coordinator::{EXPIRED, THINNED};
 
     use super::*;
+    use crate::http::header_map;
 
     const STRICT: (&str, &str) = (ALLOW_PARTIAL_HEADER, "false");
     const GRAFANA: (&str, &str) = ("x-datasource-uid", "clew");
 
     fn policy(pairs: &[(&str, &str)]) -> PartialResponsePolicy {
-        let headers: HeaderMap = pairs
-            .iter()
-            .map(|(name, value)| (name.parse().unwrap(), value.parse().unwrap()))
-            .collect();
-        PartialResponsePolicy::from_headers(&headers, &QuerierConfig::default()).unwrap()
+        PartialResponsePolicy::from_headers(&header_map(pairs), &QuerierConfig::default()).unwrap()
     }
 
     fn missing(reason: &'static str) -> MissingSources {

@@ -118,10 +118,7 @@ fn is_from_grafana(headers: &HeaderMap) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    fn headers(pairs: &[(&str, &str)]) -> HeaderMap {
-        pairs.iter().map(|(name, value)| (name.parse().unwrap(), value.parse().unwrap())).collect()
-    }
+    use crate::http::header_map;
 
     #[test]
     fn grafana_is_recognised_unless_the_header_says_otherwise() {
@@ -140,9 +137,9 @@ mod tests {
             (&[go, ("X-Clew-Fields", "Tempo")], Tempo),
             (&[("User-Agent", "Grafana/12.1.0"), ("X-Clew-Fields", "all")], All),
         ] {
-            assert_eq!(ResponseFields::from_headers(&headers(given)), Ok(expected), "{given:?}");
+            assert_eq!(ResponseFields::from_headers(&header_map(given)), Ok(expected), "{given:?}");
         }
-        let error = ResponseFields::from_headers(&headers(&[("X-Clew-Fields", "few")]));
+        let error = ResponseFields::from_headers(&header_map(&[("X-Clew-Fields", "few")]));
         assert!(error.unwrap_err().message.ends_with("use tempo or all"));
     }
 }

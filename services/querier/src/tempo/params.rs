@@ -55,19 +55,14 @@ pub(crate) fn resolve_trace_range(
     now: UnixNanos,
 ) -> Result<Option<TimeRange>, ApiError> {
     let TimeBounds { start, end } = ends.bounds(now);
-    let (start, end) = (start.map(|start| start.0), end.map(|end| end.0));
-    if let (Some(start), Some(end)) = (start, end)
-        && end <= start
-    {
-        return Err(reversed_range(start, end));
-    }
-    Ok(match (start, end) {
-        (None, None) => None,
-        (start, end) => Some(TimeRange {
+    match (start.map(|start| start.0), end.map(|end| end.0)) {
+        (None, None) => Ok(None),
+        (Some(start), Some(end)) if end <= start => Err(reversed_range(start, end)),
+        (start, end) => Ok(Some(TimeRange {
             start: UnixNanos(start.unwrap_or(0)),
             end: inclusive_end(end.unwrap_or(u64::from(u32::MAX) * SECOND_NANOS)),
-        }),
-    })
+        })),
+    }
 }
 
 /// Which spans of a trace to keep, or `None` if there is no filter.
@@ -85,10 +80,8 @@ pub(crate) fn parse_prune(
         false => Some(0),
     };
     let down = parse_depth(parameters, "match_depth", Some(0))?;
-    Ok(Some(
-        SpanPruner::new(&query, up, down)
-            .map_err(|error| ApiError::bad_request(error.to_string()))?,
-    ))
+    let pruner = SpanPruner::new(&query, up, down);
+    pruner.map(Some).map_err(|error| ApiError::bad_request(error.to_string()))
 }
 
 /// A number of generations, where -1 means all.
@@ -363,11 +356,8 @@ pub(crate) fn parse_search_range(parameters: &QueryParams) -> Result<TimeRangePa
 /// `None` stands for all data.
 fn resolve_range(given: TimeRangeParams, now: UnixNanos) -> Result<Option<TimeRange>, ApiError> {
     let range = closed_range(given.bounds(now))?;
-    Ok(if matches!(given.end, Some(TimeExpr::Ago(_))) {
-        range
-    } else {
-        range.map(with_last_second)
-    })
+    let is_relative = matches!(given.end, Some(TimeExpr::Ago(_)));
+    Ok(if is_relative { range } else { range.map(with_last_second) })
 }
 
 fn range_in_seconds(start: u32, end: u32) -> Result<Option<TimeRange>, ApiError> {
@@ -401,11 +391,8 @@ fn reversed_range(start: u64, end: u64) -> ApiError {
 
 /// A range that ends at a whole second includes that second.
 fn inclusive_end(end: u64) -> UnixNanos {
-    UnixNanos(if end.is_multiple_of(SECOND_NANOS) {
-        end.saturating_add(SECOND_NANOS - 1)
-    } else {
-        end
-    })
+    let rest_of_second = if end.is_multiple_of(SECOND_NANOS) { SECOND_NANOS - 1 } else { 0 };
+    UnixNanos(end.saturating_add(rest_of_second))
 }
 
 /// Numbers in tag requests are parsed leniently: invalid text means no limit.

@@ -36,17 +36,9 @@ fn decode(text: &str) -> Result<String, ApiError> {
 
 /// Whether there are escapes, and every `%` is part of one.
 fn is_encoded(text: &str) -> bool {
-    let mut pieces = text.split('%');
-    pieces.next();
-    let mut found = false;
-    for piece in pieces {
-        found = true;
-        let digits = piece.as_bytes();
-        if digits.len() < 2 || !digits[..2].iter().all(u8::is_ascii_hexdigit) {
-            return false;
-        }
-    }
-    found
+    let is_hex = |digits: &[u8]| digits.iter().all(u8::is_ascii_hexdigit);
+    let mut escapes = text.split('%').skip(1);
+    text.contains('%') && escapes.all(|rest| rest.as_bytes().get(..2).is_some_and(is_hex))
 }
 
 #[cfg(test)]

@@ -82,23 +82,18 @@ impl<'a> DiffSide<'a> {
     }
 }
 
-/// Tracks the size of the patch, and truncates it when it gets too large.
-struct PatchBuilder {
-    room: usize,
-    is_cut: bool,
+/// How many numbers the paths in a patch may still have.
+struct PathBudget {
+    /// `None` once a path did not fit, which truncates the patch.
+    room: Option<usize>,
 }
 
-impl PatchBuilder {
+impl PathBudget {
     fn path(&mut self, side: &DiffSide<'_>, at: usize) -> Option<Vec<usize>> {
-        if self.is_cut {
-            return None;
-        }
+        let room = self.room?;
         let path = side.path(at);
-        match self.room.checked_sub(path.len()) {
-            Some(room) => self.room = room,
-            None => self.is_cut = true,
-        }
-        (!self.is_cut).then_some(path)
+        self.room = room.checked_sub(path.len());
+        self.room.map(|_| path)
     }
 }
 
@@ -112,7 +107,7 @@ pub(crate) fn diff_json(
     out: &mut impl Write,
 ) -> io::Result<()> {
     let matches = SpanAlignment::new(&base.outline, &compare.outline);
-    let mut patch = PatchBuilder { room: PATH_NUMBERS_MAX, is_cut: false };
+    let mut budget = PathBudget { room: Some(PATH_NUMBERS_MAX) };
     write!(out, r#"{{"version":"{PATCH_FORMAT}""#)?;
     for (key, trace) in [("base", base.trace), ("compare", compare.trace)] {
         write!(out, r#","{key}":"#)?;
@@ -129,7 +124,7 @@ pub(crate) fn diff_json(
         attributes += others.len();
         changes.extend(others);
         if !changes.is_empty() {
-            let Some(path) = patch.path(compare, at) else { break };
+            let Some(path) = budget.path(compare, at) else { break };
             let entry = ModifiedSpan { span: compare.reference(at, path), changes };
             write_element(modified, &entry, out)?;
             modified += 1;
@@ -137,7 +132,7 @@ pub(crate) fn diff_json(
     }
     out.write_all(br#"],"added":["#)?;
     for (position, at) in unmatched(&matches.compare_to_base).enumerate() {
-        let Some(path) = patch.path(compare, at) else { break };
+        let Some(path) = budget.path(compare, at) else { break };
         let (index, parent) = path.split_last().map_or((0, &[][..]), |(last, rest)| (*last, rest));
         let target = PatchTarget {
             parent_path: Some(parent.to_vec()),
@@ -149,7 +144,7 @@ pub(crate) fn diff_json(
     }
     out.write_all(br#"],"removed":["#)?;
     for (position, at) in unmatched(&matches.base_to_compare).enumerate() {
-        let Some(path) = patch.path(base, at) else { break };
+        let Some(path) = budget.path(base, at) else { break };
         let target = PatchTarget { path: Some(path.clone()), ..PatchTarget::default() };
         let entry = AddedOrRemovedSpan { target, span: base.snapshot(at, path) };
         write_element(position, &entry, out)?;
@@ -165,7 +160,7 @@ pub(crate) fn diff_json(
         field_changes: fields,
         attribute_changes: attributes,
         event_changes: 0,
-        truncated: patch.is_cut,
+        truncated: budget.room.is_none(),
     })?;
     write!(out, r#"],"stats":{stats},"warnings":[]}}"#)
 }
