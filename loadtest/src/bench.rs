@@ -10,7 +10,6 @@ mod compare;
 mod goals;
 mod report;
 mod results;
-mod scrape;
 mod table;
 
 use std::sync::Arc;
@@ -26,7 +25,7 @@ use self::results::{FlushedResults, UnflushedResults};
 use crate::check::{Mismatches, SearchOrder};
 use crate::error::LoadtestError;
 use crate::local_server::{LocalServer, ServerSetup};
-use crate::measure::{ReadKind, ResourceUsage, RunStats};
+use crate::measure::{ReadKind, ResourceUsage, RunStats, metric_total};
 use crate::queries::{QueryClassCost, QueryTimer, RepeatCounts, measure, measure_drilldown};
 use crate::send::{RunContext, SendLimit, SendOutcome, SendPlan, SendRate};
 use crate::target::{RequestOptions, TempoClient};
@@ -36,6 +35,9 @@ use crate::verify::{GroundTruth, VerifyOptions};
 pub const REFERENCE_TRACES: u64 = 50_000;
 /// Reads per second while fresh data is sent.
 const READS_PER_SECOND: f64 = 20.0;
+
+/// Counts the objects that a server has written to its bucket.
+const FLUSHES_METRIC: &str = "clew_ingester_flushes_total";
 
 /// Settings that keep a million spans in the head.
 const KEEP_FRESH: [&str; 5] = [
@@ -107,7 +109,8 @@ impl BenchRun<'_> {
         progress("flushing");
         server.flush().await?;
         let after = server.process().usage()?;
-        let scraped = scrape::ScrapedMetrics::read(&server).await?;
+        let (metrics, threads) = (server.metrics().await?, server.process().threads()?);
+        let database = threads.iter().filter(|(name, _)| name.starts_with("rocksdb:"));
         let spans = stats.totals().spans_acked;
         progress("computing the expected responses");
         let seconds = outcome.elapsed.as_secs_f64().max(1e-9);
@@ -119,7 +122,8 @@ impl BenchRun<'_> {
             spans_per_second: spans as f64 / seconds,
             used: ResourceUsage { cpu: after.cpu.saturating_sub(before.cpu), ..after },
             idle_cores,
-            scraped,
+            metrics,
+            database_seconds: database.map(|(_, time)| time.as_secs_f64()).sum(),
             costs,
             findings,
             truth,
@@ -145,7 +149,7 @@ impl BenchRun<'_> {
             ));
         }
         let (costs, findings) = self.run_queries(&server, truth, "the head", progress).await?;
-        if scrape::ScrapedMetrics::read(&server).await?.objects > 0.0 {
+        if metric_total(&server.metrics().await?, FLUSHES_METRIC) > 0.0 {
             return Err(LoadtestError::Server(
                 "the server flushed spans that should stay in memory".to_owned(),
             ));

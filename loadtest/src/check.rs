@@ -3,7 +3,6 @@
 
 mod by_id;
 mod mismatch;
-mod order;
 pub(crate) mod promql;
 mod search;
 mod series;
@@ -13,8 +12,7 @@ pub(crate) use self::by_id::count_spans;
 pub use self::by_id::{ExpectedTrace, compare_trace, contains_span, is_absent};
 pub use self::mismatch::{Mismatch, Mismatches};
 pub(crate) use self::mismatch::{ResponseDifferences, parse_json};
-pub use self::order::SearchOrder;
-pub use self::search::{ExpectedSummaryIndex, compare_search, contains_trace};
+pub use self::search::{ExpectedSummaryIndex, SearchOrder, compare_search, contains_trace};
 pub use self::series::compare_series;
 pub(crate) use self::series::{sum_all_samples, sum_samples};
 pub use self::tags::{compare_names, compare_values};

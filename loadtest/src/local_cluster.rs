@@ -7,7 +7,7 @@ use clew_runtime::Clock;
 use http::{Method, StatusCode};
 
 use crate::error::LoadtestError;
-use crate::local_server::{LocalServer, ServerAddresses, ServerSetup};
+use crate::local_server::{LocalServer, ServerAddresses, ServerSetup, temporary_directory};
 use crate::target::status::{read_json, wait_until};
 use crate::target::{RequestOptions, TempoClient};
 
@@ -33,14 +33,13 @@ impl LocalCluster {
         clock: &Clock,
     ) -> Result<LocalCluster, LoadtestError> {
         let addresses = ServerAddresses::free(nodes.max(1))?;
-        let members: Vec<&str> = addresses.iter().map(ServerAddresses::rpc).collect();
+        let members: Vec<&str> = addresses.iter().map(|node| node.rpc.as_str()).collect();
         // More than three members make the metastore no safer.
         let members = members[..members.len().min(if nodes < 3 { 1 } else { 3 })].join(",");
         let mut bucket = None;
         let mut servers = Vec::new();
         for (index, addresses) in addresses.into_iter().enumerate() {
-            let directory =
-                tempfile::tempdir().map_err(|error| LoadtestError::Server(error.to_string()))?;
+            let directory = temporary_directory()?;
             let bucket = bucket.get_or_insert_with(|| directory.path().join("bucket"));
             let setup = setup.with(&[
                 &format!("metastore.members=[{members}]"),

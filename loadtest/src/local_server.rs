@@ -66,7 +66,8 @@ pub(crate) struct ServerAddresses {
     http: String,
     grpc: String,
     otlp_http: String,
-    rpc: String,
+    /// The address for other nodes.
+    pub(crate) rpc: String,
 }
 
 impl LocalServer {
@@ -75,11 +76,8 @@ impl LocalServer {
         setup: ServerSetup,
         clock: &Clock,
     ) -> Result<LocalServer, LoadtestError> {
-        let directory =
-            tempfile::tempdir().map_err(|error| LoadtestError::Server(error.to_string()))?;
-        let mut addresses = ServerAddresses::free(1)?;
-        let addresses =
-            addresses.pop().ok_or_else(|| LoadtestError::Server("no address".to_owned()))?;
+        let directory = temporary_directory()?;
+        let addresses = ServerAddresses::free(1)?.remove(0);
         let mut server = LocalServer::spawn(setup, addresses, directory, clock)?;
         server.wait_until_ready().await?;
         Ok(server)
@@ -274,6 +272,10 @@ fn directory_bytes(directory: &Path) -> std::io::Result<u64> {
     Ok(bytes)
 }
 
+pub(crate) fn temporary_directory() -> Result<TempDir, LoadtestError> {
+    tempfile::tempdir().map_err(|error| LoadtestError::Server(error.to_string()))
+}
+
 fn log_path(directory: &Path) -> PathBuf {
     directory.join("log")
 }
@@ -295,11 +297,6 @@ impl ServerAddresses {
             Ok(ServerAddresses { http: next()?, grpc: next()?, otlp_http: next()?, rpc: next()? })
         };
         (0..servers).map(|_| next_server()).collect()
-    }
-
-    /// The address for other nodes.
-    pub(crate) fn rpc(&self) -> &str {
-        &self.rpc
     }
 }
 

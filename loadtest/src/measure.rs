@@ -5,7 +5,7 @@ mod histogram;
 mod process;
 mod stats;
 
-pub(crate) use self::exposition::{ValuesByLabel, metric_total, sum_by_label};
+pub(crate) use self::exposition::{metric_total, sum_by_label};
 pub use self::histogram::{LatencyHistogram, LatencySummary};
 pub use self::process::{ProcessMonitor, ResourceUsage, ThreadCpuTimes};
 pub use self::stats::{IntervalStats, ReadKind, RunStats, RunTotals};

@@ -144,19 +144,13 @@ fn acked_rate(points: &[IntervalStats], time: Duration) -> f64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::measure::LatencySummary;
 
     #[test]
     fn the_rate_ignores_acks_after_the_load_phase() {
         let point = |at_seconds, spans_per_second| IntervalStats {
             at_seconds,
             spans_per_second,
-            retried: 0,
-            ack: LatencySummary::default(),
-            read: LatencySummary::default(),
-            found: LatencySummary::default(),
-            cpu_cores: None,
-            rss_bytes: None,
+            ..IntervalStats::default()
         };
         let points = [point(1.0, 100.0), point(2.0, 300.0), point(3.0, 5.0), point(9.0, 0.0)];
         assert!((acked_rate(&points, Duration::from_secs(2)) - 200.0).abs() < 1e-9);

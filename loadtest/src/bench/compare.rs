@@ -25,32 +25,22 @@ pub fn compare(before: &BenchReport, after: &BenchReport) -> Result<String, Load
         // Writing to a string does not fail.
         let _ = writeln!(out, "{name:<50}{:>16}{:>16}{ratio:>8}", text(before), text(after));
     };
-    for (name, before, after) in pair_by_name(before, after) {
-        row(&name, before, after);
+    let (old, new) = (named_values(before), named_values(after));
+    let find = |values: &[(String, f64)], name: &str| {
+        values.iter().find(|(candidate, _)| candidate == name).map(|(_, value)| *value)
+    };
+    for (name, value) in &new {
+        row(name, find(&old, name), Some(*value));
+    }
+    // Measurements that only the first report has come last.
+    for (name, value) in old.iter().filter(|(name, _)| find(&new, name).is_none()) {
+        row(name, Some(*value), None);
     }
     let head = format!("{:<50}{:>16}{:>16}{:>8}\n", "", before.label, after.label, "ratio");
     Ok(head + &out)
 }
 
-type MeasurementPair = (String, Option<f64>, Option<f64>);
 type CostAccessor = fn(&QueryCost) -> f64;
-
-/// Pairs measurements by name, in the order of the second report. Those that only the first has
-/// come last.
-fn pair_by_name(before: &BenchReport, after: &BenchReport) -> Vec<MeasurementPair> {
-    let (before, after) = (named_values(before), named_values(after));
-    let mut pairs: Vec<MeasurementPair> = Vec::with_capacity(after.len());
-    for (name, value) in &after {
-        let other = before.iter().find(|(candidate, _)| candidate == name).map(|(_, value)| *value);
-        pairs.push((name.clone(), other, Some(*value)));
-    }
-    for (name, value) in before {
-        if !after.iter().any(|(candidate, _)| *candidate == name) {
-            pairs.push((name, Some(value), None));
-        }
-    }
-    pairs
-}
 
 fn named_values(report: &BenchReport) -> Vec<(String, f64)> {
     let mut group = "";

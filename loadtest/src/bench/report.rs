@@ -3,9 +3,10 @@
 use clew_workload::DataSet;
 use serde::{Deserialize, Serialize};
 
+use super::FLUSHES_METRIC;
 use super::goals::{self, Goal};
 use super::results::{FlushedResults, UnflushedResults};
-use crate::measure::LatencySummary;
+use crate::measure::{LatencySummary, metric_total, sum_by_label};
 use crate::queries::QueryClassCost;
 
 /// The result of a benchmark run.
@@ -132,15 +133,16 @@ fn figures(
     let mut figures = MeasurementList::default();
     let used = flushed.used.cpu.as_secs_f64();
     figures.push("CPU seconds per million spans", per_million(used), goals::CPU_SECONDS);
+    let phases = sum_by_label(&flushed.metrics, "clew_cpu_seconds_total", Some("phase"));
     let mut attributed_seconds = 0.0;
     // In the order in which a span passes them. Phases that the server does not report count as 0.
     for phase in ["receive", "log", "index", "build", "upload"] {
-        let seconds = flushed.scraped.phases.get(phase).copied().unwrap_or(0.0);
+        let seconds = phases.get(phase).copied().unwrap_or(0.0);
         attributed_seconds += seconds;
         figures.push_component(phase, per_million(seconds));
         if phase == "log" {
-            attributed_seconds += flushed.scraped.database_seconds;
-            let seconds = per_million(flushed.scraped.database_seconds);
+            attributed_seconds += flushed.database_seconds;
+            let seconds = per_million(flushed.database_seconds);
             figures.push_component("log: flushes and compactions of its database", seconds);
         }
     }
@@ -148,9 +150,14 @@ fn figures(
         "other (network, runtime, consensus)",
         per_million((used - attributed_seconds).max(0.0)),
     );
-    let stored = flushed.scraped.object_bytes;
+    let stored = metric_total(&flushed.metrics, "clew_ingester_flushed_bytes_total");
     figures.push("bytes per span in the bucket", stored / spans, goals::BYTES);
-    let mut sections: Vec<_> = flushed.scraped.sections.iter().collect();
+    let sections = sum_by_label(
+        &flushed.metrics,
+        "clew_ingester_flushed_section_bytes_total",
+        Some("section"),
+    );
+    let mut sections = Vec::from_iter(&sections);
     sections.sort_by(|a, b| b.1.total_cmp(a.1));
     for (section, bytes) in sections {
         figures.push_component(section, bytes / spans);
@@ -161,7 +168,7 @@ fn figures(
     figures.push_component("p50", by_search.p50_ms);
     figures.push_component("by id, p99", by_id.p99_ms);
     figures.push("spans per second (more is better)", flushed.spans_per_second, None);
-    figures.push("objects in the bucket", flushed.scraped.objects, None);
+    figures.push("objects in the bucket", metric_total(&flushed.metrics, FLUSHES_METRIC), None);
     figures.push("CPU of an idle server, % of a core", flushed.idle_cores * 100.0, None);
     figures.0
 }

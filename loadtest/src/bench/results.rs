@@ -1,6 +1,5 @@
 //! The raw measurements of the benchmark's two servers.
 
-use super::scrape::ScrapedMetrics;
 use crate::check::Mismatches;
 use crate::measure::{LatencySummary, ResourceUsage};
 use crate::queries::QueryClassCost;
@@ -12,7 +11,10 @@ pub(crate) struct FlushedResults {
     pub(crate) spans_per_second: f64,
     pub(crate) used: ResourceUsage,
     pub(crate) idle_cores: f64,
-    pub(crate) scraped: ScrapedMetrics,
+    /// The text of `/metrics` after all spans have been flushed.
+    pub(crate) metrics: String,
+    /// CPU seconds of the threads of the log's database, which no phase covers.
+    pub(crate) database_seconds: f64,
     pub(crate) costs: Vec<QueryClassCost>,
     pub(crate) findings: Mismatches,
     pub(crate) truth: GroundTruth,

@@ -12,7 +12,7 @@ use clew_model::wire::{ProtobufReader, WireError};
 use clew_model::{Trace, TraceId};
 use http::StatusCode;
 
-use super::mismatch::{ResponseDifferences, excerpt};
+use super::mismatch::{ResponseDifferences, require_ok};
 
 /// The content of a span, independent of how it is encoded and in which order its attributes are.
 type SpanContent = String;
@@ -51,9 +51,7 @@ fn decode(bytes: &Bytes) -> Result<Vec<SpanRecord>, WireError> {
 
 /// The number of spans in a response of `/api/v2/traces/{id}`. The error is a message for the report.
 pub(crate) fn count_spans(status: StatusCode, body: &Bytes) -> Result<usize, String> {
-    if status != StatusCode::OK {
-        return Err(format!("HTTP {status}: {}", excerpt(body)));
-    }
+    require_ok(status, body)?;
     Ok(parse(body)?.traces.iter().map(|trace| trace.spans.len()).sum())
 }
 
@@ -65,18 +63,14 @@ pub fn compare_trace(expected: &ExpectedTrace, status: StatusCode, body: &Bytes)
     if may_be_absent && is_absent(status, body) {
         return Vec::new();
     }
-    if status != StatusCode::OK {
-        return vec![format!("HTTP {status}: {}", excerpt(body))];
+    let TraceByIdBody { traces, partial, message } =
+        match require_ok(status, body).and_then(|()| parse(body)) {
+            Ok(response) => response,
+            Err(reason) => return vec![reason],
+        };
+    if partial {
+        differences.add(format!("partial: {message}"));
     }
-    let traces = match parse(body) {
-        Ok(response) => {
-            if response.partial {
-                differences.add(format!("partial: {}", response.message));
-            }
-            response.traces
-        }
-        Err(reason) => return vec![reason],
-    };
     let mut found: BTreeMap<SpanKey, u32> = BTreeMap::new();
     for record in traces.iter().flat_map(|trace| &trace.spans) {
         let (identity, content) = match span_content(record) {
@@ -189,11 +183,8 @@ fn span_content(record: &SpanRecord) -> Result<(SpanKey, SpanContent), WireError
         put_field(&mut text, "link", &(link.trace_id, link.span_id));
         put_field(&mut text, "link attributes", &sorted_attributes(link.attributes())?);
     }
-    put_field(
-        &mut text,
-        "resource",
-        &sorted_attributes(resource_attributes(&record.resource.bytes))?,
-    );
+    let resource = resource_attributes(&record.resource.bytes);
+    put_field(&mut text, "resource", &sorted_attributes(resource)?);
     let scope = ScopeView::parse(&record.scope.bytes)?;
     put_field(&mut text, "scope", &(scope.name, scope.version));
     Ok((identity, text))

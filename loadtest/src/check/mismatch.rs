@@ -107,9 +107,7 @@ pub(crate) fn parse_json<T: DeserializeOwned>(
     status: StatusCode,
     body: &[u8],
 ) -> Result<T, String> {
-    if status != StatusCode::OK {
-        return Err(format!("HTTP {status}: {}", excerpt(body)));
-    }
+    require_ok(status, body)?;
     // Serde would also accept an array for a struct.
     if !body.trim_ascii_start().starts_with(b"{") {
         return Err(format!("the response is not a JSON object: {}", excerpt(body)));
@@ -118,8 +116,12 @@ pub(crate) fn parse_json<T: DeserializeOwned>(
         .map_err(|error| format!("cannot read the response: {error}: {}", excerpt(body)))
 }
 
+pub(super) fn require_ok(status: StatusCode, body: &[u8]) -> Result<(), String> {
+    if status == StatusCode::OK { Ok(()) } else { Err(format!("HTTP {status}: {}", excerpt(body))) }
+}
+
 /// The start of a body, for messages.
-pub(super) fn excerpt(body: &[u8]) -> String {
+fn excerpt(body: &[u8]) -> String {
     String::from_utf8_lossy(&body[..body.len().min(200)]).into_owned()
 }
 

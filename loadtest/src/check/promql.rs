@@ -119,10 +119,7 @@ impl PromqlCheck {
             }
         }
         let [lower, upper] = [1.0 - self.tolerance, 1.0 + self.tolerance].map(|factor| {
-            self.expected
-                .iter()
-                .map(|(key, value)| (key.clone(), value * factor))
-                .collect::<TotalsByLabels>()
+            self.expected.iter().map(|(key, value)| (key.clone(), value * factor)).collect()
         });
         [differences.into_lines(), compare_counts(&found, &lower, &upper)].concat()
     }

@@ -2,29 +2,42 @@
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
+use clap::ValueEnum;
 use clew_model::TraceId;
 use http::StatusCode;
 use serde::Deserialize;
 
-use super::{ResponseDifferences, SearchOrder, parse_json};
+use super::{ResponseDifferences, parse_json};
 use crate::expect::{ExpectedHit, ExpectedSummary};
 use crate::target::SPANS_PER_SET;
+
+/// Which traces a search returns, and how they are ordered.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub enum SearchOrder {
+    /// Exactly the newest by start time, with ties ordered by ID. Filters see whole traces, and
+    /// trace summaries are exact.
+    Newest,
+    /// Any matching traces in any order, without comparing summaries. For servers that stop at the
+    /// first matches, and evaluate only the part of a trace that is in one block.
+    Any,
+}
 
 /// The facts about all traces, by ID.
 pub struct ExpectedSummaryIndex<'a> {
     traces: &'a [ExpectedSummary],
-    by_id: HashMap<TraceId, usize>,
+    by_id: HashMap<TraceId, &'a ExpectedSummary>,
 }
 
 impl<'a> ExpectedSummaryIndex<'a> {
     pub fn new(traces: &'a [ExpectedSummary]) -> ExpectedSummaryIndex<'a> {
-        let by_id =
-            traces.iter().enumerate().map(|(position, trace)| (trace.id, position)).collect();
-        ExpectedSummaryIndex { traces, by_id }
+        ExpectedSummaryIndex {
+            traces,
+            by_id: traces.iter().map(|trace| (trace.id, trace)).collect(),
+        }
     }
 
     fn is_uncertain(&self, id: TraceId) -> bool {
-        self.by_id.get(&id).is_some_and(|position| !self.traces[*position].is_acked)
+        self.by_id.get(&id).is_some_and(|trace| !trace.is_acked)
     }
 }
 
@@ -119,28 +132,28 @@ pub fn compare_search(
     }
     let full = found.len() >= limit;
     found.retain(|(id, _)| !index.is_uncertain(*id));
-    let is_acked = |hit: &&ExpectedHit| index.traces[hit.trace].is_acked;
-    let expected: Vec<&ExpectedHit> = hits.iter().filter(is_acked).collect();
+    let expected = hits.iter().map(|hit| (&index.traces[hit.trace], hit.matched));
+    let expected = Vec::from_iter(expected.filter(|(summary, _)| summary.is_acked));
     // If the response is full, uncertain traces in it displace as many acknowledged ones.
     let count = if full { found.len() } else { expected.len() };
     match order {
         SearchOrder::Newest => {
             let expected = &expected[..count.min(expected.len())];
             compare_order(expected, &found, index, &mut differences);
-            compare_summaries(expected, &found, index, &mut differences);
+            compare_summaries(expected, &found, &mut differences);
         }
-        SearchOrder::Any => compare_choice(&expected, &found, count, index, &mut differences),
+        SearchOrder::Any => compare_choice(&expected, &found, count, &mut differences),
     }
     differences.into_lines()
 }
 
 fn compare_order(
-    expected: &[&ExpectedHit],
+    expected: &[(&ExpectedSummary, u32)],
     found: &[(TraceId, &TraceBody)],
     index: &ExpectedSummaryIndex<'_>,
     differences: &mut ResponseDifferences,
 ) {
-    let expected: Vec<TraceId> = expected.iter().map(|hit| index.traces[hit.trace].id).collect();
+    let expected: Vec<TraceId> = expected.iter().map(|(summary, _)| summary.id).collect();
     let ids: Vec<TraceId> = found.iter().map(|(id, _)| *id).collect();
     if expected == ids {
         return;
@@ -149,7 +162,7 @@ fn compare_order(
     let (wanted_set, found_set): (HashSet<_>, HashSet<_>) =
         (expected.iter().collect(), ids.iter().collect());
     let name = |id: &TraceId| match index.by_id.get(id) {
-        Some(position) => format!("{id} (start {})", index.traces[*position].start),
+        Some(trace) => format!("{id} (start {})", trace.start),
         None => format!("{id} (never sent)"),
     };
     for (position, id) in
@@ -172,14 +185,12 @@ fn compare_order(
 }
 
 fn compare_choice(
-    expected: &[&ExpectedHit],
+    expected: &[(&ExpectedSummary, u32)],
     found: &[(TraceId, &TraceBody)],
     count: usize,
-    index: &ExpectedSummaryIndex<'_>,
     differences: &mut ResponseDifferences,
 ) {
-    let expected: HashSet<TraceId> =
-        expected.iter().map(|hit| index.traces[hit.trace].id).collect();
+    let expected: HashSet<TraceId> = expected.iter().map(|(summary, _)| summary.id).collect();
     if found.len() != count {
         differences.add(format!("{} traces, {count} expected", found.len()));
     }
@@ -189,18 +200,13 @@ fn compare_choice(
 }
 
 fn compare_summaries(
-    expected: &[&ExpectedHit],
+    expected: &[(&ExpectedSummary, u32)],
     found: &[(TraceId, &TraceBody)],
-    index: &ExpectedSummaryIndex<'_>,
     differences: &mut ResponseDifferences,
 ) {
-    let matched: HashMap<TraceId, u32> =
-        expected.iter().map(|hit| (index.traces[hit.trace].id, hit.matched)).collect();
+    let expected: HashMap<_, _> = expected.iter().map(|hit| (hit.0.id, *hit)).collect();
     for (id, trace) in found {
-        let (Some(position), Some(&matched)) = (index.by_id.get(id), matched.get(id)) else {
-            continue;
-        };
-        let summary = &index.traces[*position];
+        let Some(&(summary, matched)) = expected.get(id) else { continue };
         let mut compare = |what: &str, found: String, expected: String| {
             if found != expected {
                 differences.add(format!("trace {id}: {what} is {found}, expected {expected}"));
@@ -218,12 +224,8 @@ fn compare_summaries(
         compare("error count", errors.to_string(), summary.errors.to_string());
         let found_matched: u64 = trace.span_sets.iter().map(|set| set.matched).sum();
         compare("matched", found_matched.to_string(), matched.to_string());
-        let spans: Vec<&str> = trace
-            .span_sets
-            .iter()
-            .flat_map(|set| &set.spans)
-            .map(|span| span.span_id.as_str())
-            .collect();
+        let spans = trace.span_sets.iter().flat_map(|set| &set.spans);
+        let spans: Vec<&str> = spans.map(|span| span.span_id.as_str()).collect();
         let shown = (matched as usize).min(SPANS_PER_SET);
         compare("shown spans", spans.len().to_string(), shown.to_string());
         let different: HashSet<&&str> = spans.iter().collect();
@@ -239,7 +241,7 @@ mod tests {
 
     use super::*;
 
-    fn summary(number: u8, is_acked: bool) -> ExpectedSummary {
+    fn summary(number: u8) -> ExpectedSummary {
         ExpectedSummary {
             id: TraceId([number; 16]),
             tenant: 0,
@@ -250,7 +252,7 @@ mod tests {
             spans: 3,
             errors: 1,
             is_root_failed: false,
-            is_acked,
+            is_acked: true,
         }
     }
 
@@ -288,22 +290,18 @@ mod tests {
         }
     }
 
-    fn is_acked(count: u8, limit: usize, order: SearchOrder) -> SearchCase {
-        SearchCase {
-            summary: (1..=count).map(|number| summary(number, true)).collect(),
-            limit,
-            order,
-        }
+    fn all_acked(count: u8, limit: usize, order: SearchOrder) -> SearchCase {
+        SearchCase { summary: (1..=count).map(summary).collect(), limit, order }
     }
 
     #[test]
     fn newest_first_must_be_exact() {
-        let case = is_acked(3, 10, SearchOrder::Newest);
+        let case = all_acked(3, 10, SearchOrder::Newest);
         assert_eq!(case.compare(&[0, 1, 2]), Vec::<String>::new());
         assert!(!case.compare(&[0, 2, 1]).is_empty());
         assert!(!case.compare(&[0, 1]).is_empty());
         assert!(!case.compare(&[0, 1, 2, 2]).is_empty());
-        let cut = is_acked(3, 2, SearchOrder::Newest);
+        let cut = all_acked(3, 2, SearchOrder::Newest);
         assert_eq!(cut.compare(&[0, 1]), Vec::<String>::new());
         assert!(!cut.compare(&[0, 2]).is_empty());
         assert!(!cut.compare(&[0]).is_empty());
@@ -312,16 +310,16 @@ mod tests {
 
     #[test]
     fn any_order_takes_every_choice_of_the_right_size() {
-        let case = is_acked(3, 2, SearchOrder::Any);
+        let case = all_acked(3, 2, SearchOrder::Any);
         assert_eq!(case.compare(&[2, 0]), Vec::<String>::new());
         assert!(!case.compare(&[2]).is_empty());
-        let all = is_acked(3, 3, SearchOrder::Any);
+        let all = all_acked(3, 3, SearchOrder::Any);
         assert_eq!(all.compare(&[2, 0, 1]), Vec::<String>::new());
     }
 
     #[test]
     fn uncertain_traces_are_optional() {
-        let mut case = is_acked(4, 10, SearchOrder::Newest);
+        let mut case = all_acked(4, 10, SearchOrder::Newest);
         case.summary[1].is_acked = false;
         assert_eq!(case.compare(&[0, 1, 2, 3]), Vec::<String>::new());
         assert_eq!(case.compare(&[0, 2, 3]), Vec::<String>::new());
@@ -334,7 +332,7 @@ mod tests {
 
     #[test]
     fn every_summary_field_is_compared() {
-        let case = is_acked(1, 10, SearchOrder::Newest);
+        let case = all_acked(1, 10, SearchOrder::Newest);
         let changes = [
             ("/rootServiceName", json!("x")),
             ("/rootTraceName", json!("x")),
@@ -358,7 +356,7 @@ mod tests {
 
     #[test]
     fn partial_and_malformed_responses_are_mismatches() {
-        let case = is_acked(0, 10, SearchOrder::Newest);
+        let case = all_acked(0, 10, SearchOrder::Newest);
         assert_eq!(case.compare_json(&json!({})), Vec::<String>::new());
         assert!(!case.compare_json(&json!({ "status": "PARTIAL" })).is_empty());
         assert!(!case.compare_json(&json!([])).is_empty());

@@ -141,14 +141,11 @@ pub fn compare_series(
             differences.add(format!("{name}: its samples contain {spans} of {all} spans"));
         }
     }
+    let on_side =
+        |side: &str| expected_durations.keys().filter(|name| name.starts_with(side)).count();
     let all = match class.function {
         // The ten services with the most spans, on either side.
-        SeriesFunction::Compare => ["selection ", "baseline "]
-            .map(|side| {
-                expected_durations.keys().filter(|name| name.starts_with(side)).count().min(10)
-            })
-            .iter()
-            .sum(),
+        SeriesFunction::Compare => on_side("selection ").min(10) + on_side("baseline ").min(10),
         _ => expected_durations.len(),
     };
     if found != all {

@@ -3,7 +3,15 @@
 use clew_workload::{DataSet, ServiceTopology, TraceWave, user_name};
 
 use super::criterion::TraceCriterion;
-use super::filter::{OracleComparison, OracleField, OracleFilter, OraclePattern};
+use super::filter::OracleComparison::{
+    Above, Absent, AtLeast, IsBool, IsInt, IsNot, Longer, MatchesNot, Shorter,
+};
+use super::filter::OracleField::{
+    self, Duration, Event, EventName, InstrumentationName, Kind, Link, LinkTraceId, Name, Resource,
+    RootService, Span, Status, StatusMessage, TraceDuration,
+};
+use super::filter::OracleFilter::{self, All};
+use super::filter::OraclePattern;
 
 /// The largest `limit` in a query, which is Tempo's default maximum.
 pub const LIMIT_MAX: usize = 262_144;
@@ -72,9 +80,9 @@ fn lookups(topology: &ServiceTopology, data_set: &DataSet, tenants: u64) -> Vec<
                 })
             };
             if let Some(id) = text("request.id") {
-                unique.push(query(OracleField::Span("request.id").is(&id)));
+                unique.push(query(Span("request.id").is(&id)));
             }
-            absent.push(query(OracleField::Span("request.id").is(&format!("never-sent-{index}"))));
+            absent.push(query(Span("request.id").is(&format!("never-sent-{index}"))));
             // Every fourth lookup is for the busiest user.
             let name = if index % 4 == 3 { Some(user_name(0)) } else { text("user.id") };
             if let Some(name) = name {
@@ -84,7 +92,7 @@ fn lookups(topology: &ServiceTopology, data_set: &DataSet, tenants: u64) -> Vec<
                 && let Some(target) =
                     wave.traces.iter().flat_map(|t| &t.spans).flat_map(|s| &s.links).next()
             {
-                link.push(query(OracleField::LinkTraceId.is(&target.trace_id.to_string())));
+                link.push(query(LinkTraceId.is(&target.trace_id.to_string())));
             }
         }
     }
@@ -98,30 +106,24 @@ fn lookups(topology: &ServiceTopology, data_set: &DataSet, tenants: u64) -> Vec<
 
 /// Queries that depend only on the topology, not on the generated traces.
 fn fixed_queries(topology: &ServiceTopology) -> Vec<(&'static str, bool, usize, TraceCriterion)> {
-    let system = OracleField::Span("db.system");
-    let operation = OracleField::Span("db.operation");
-    let method = OracleField::Span("http.request.method");
-    let code = OracleField::Span("http.response.status_code");
-    let slow_update = vec![
-        system.is("postgresql"),
-        operation.is("UPDATE"),
-        OracleField::Duration.compare(OracleComparison::Longer(40)),
-    ];
-    let failed = vec![
-        OracleField::Resource("service.name").is("checkout"),
-        OracleField::Status.is_keyword("error"),
-    ];
+    let system = Span("db.system");
+    let operation = Span("db.operation");
+    let method = Span("http.request.method");
+    let code = Span("http.response.status_code");
+    let slow_update =
+        vec![system.is("postgresql"), operation.is("UPDATE"), Duration.compare(Longer(40))];
+    let failed = vec![Resource("service.name").is("checkout"), Status.is_keyword("error")];
     let all = vec![
         ("common value, newest 20", true, NEWEST, method.is("GET")),
-        ("service and error, newest 20", true, NEWEST, OracleFilter::All(failed)),
+        ("service and error, newest 20", true, NEWEST, All(failed)),
         ("method POST, all", true, LIMIT_MAX, method.is("POST")),
-        ("slow database updates, all", true, LIMIT_MAX, OracleFilter::All(slow_update)),
-        ("status code >= 500, all", true, LIMIT_MAX, code.compare(OracleComparison::AtLeast(500))),
+        ("slow database updates, all", true, LIMIT_MAX, All(slow_update)),
+        ("status code >= 500, all", true, LIMIT_MAX, code.compare(AtLeast(500))),
         (
             "regex on a route, all",
             true,
             LIMIT_MAX,
-            OracleField::Span("http.route").matches("/api/v[0-9]+/orders/.*"),
+            Span("http.route").matches("/api/v[0-9]+/orders/.*"),
         ),
         ("everything", false, LIMIT_MAX, OracleFilter::Everything),
         ("nothing", false, NEWEST, method.is("BREW")),
@@ -137,9 +139,9 @@ fn trace_queries(topology: &ServiceTopology) -> Vec<(&'static str, bool, usize, 
     // Calls go from lower positions to higher ones.
     let service = |index: usize| {
         let name = &topology.services[index.min(topology.services.len() - 1)].name;
-        OracleField::Resource("service.name").is(name)
+        Resource("service.name").is(name)
     };
-    let failed = OracleField::Status.is_keyword("error");
+    let failed = Status.is_keyword("error");
     let callee = topology.services[0].callees.first().map_or(0, |callee| *callee);
     let below = TraceCriterion::Below(service(0), failed.clone());
     let many = TraceCriterion::MoreThan(service(2), 5);
@@ -161,74 +163,41 @@ fn trace_queries(topology: &ServiceTopology) -> Vec<(&'static str, bool, usize, 
 fn correctness_queries(
     topology: &ServiceTopology,
 ) -> Vec<(&'static str, bool, usize, OracleFilter)> {
-    let not_redis =
-        OracleField::Span("db.system").compare(OracleComparison::IsNot("redis".to_owned()));
-    let route = &topology.services[0].routes[0];
+    let not_redis = Span("db.system").compare(IsNot("redis".to_owned()));
+    let (service, route) = (&topology.services[0], &topology.services[0].routes[0]);
     let cases = vec![
-        (
-            "not equal",
-            OracleFilter::All(vec![not_redis, OracleField::Span("db.operation").is("DELETE")]),
-        ),
+        ("not equal", All(vec![not_redis, Span("db.operation").is("DELETE")])),
         (
             "one or the other",
             OracleFilter::Any(vec![
-                OracleField::Span("rpc.grpc.status_code").compare(OracleComparison::IsInt(14)),
-                OracleField::Span("messaging.consumer.group.name").is("main"),
+                Span("rpc.grpc.status_code").compare(IsInt(14)),
+                Span("messaging.consumer.group.name").is("main"),
             ]),
         ),
-        ("event attribute", OracleField::Event("exception.type").is("KeyError")),
-        (
-            "event name and kind",
-            OracleFilter::All(vec![
-                OracleField::EventName.is("cache.miss"),
-                OracleField::Kind.is_keyword("server"),
-            ]),
-        ),
+        ("event attribute", Event("exception.type").is("KeyError")),
+        ("event name and kind", All(vec![EventName.is("cache.miss"), Kind.is_keyword("server")])),
         (
             "root service and trace duration",
-            OracleFilter::All(vec![
-                OracleField::RootService.is(&topology.services[0].name),
-                OracleField::TraceDuration.compare(OracleComparison::Longer(400)),
-            ]),
+            All(vec![RootService.is(&service.name), TraceDuration.compare(Longer(400))]),
         ),
-        (
-            "link attribute",
-            OracleField::Link("messaging.batch.message_count").compare(OracleComparison::IsInt(1)),
-        ),
-        ("instrumentation", OracleField::InstrumentationName.matches(".*shop-tracing")),
+        ("link attribute", Link("messaging.batch.message_count").compare(IsInt(1))),
+        ("instrumentation", InstrumentationName.matches(".*shop-tracing")),
         (
             "truth and short",
-            OracleFilter::All(vec![
-                OracleField::Span("cache.hit").compare(OracleComparison::IsBool(false)),
-                OracleField::Duration.compare(OracleComparison::Shorter(1)),
-            ]),
+            All(vec![Span("cache.hit").compare(IsBool(false)), Duration.compare(Shorter(1))]),
         ),
-        ("fraction", OracleField::Span("app.ratio").compare(OracleComparison::Above(0.95))),
-        ("list", OracleField::Span("http.request.header.accept-language").is("de")),
-        ("status message", OracleField::StatusMessage.matches(".*timed out.*")),
-        (
-            "name",
-            OracleField::Name.is(if topology.services[0].grpc {
-                &route.rpc_name
-            } else {
-                &route.span_name
-            }),
-        ),
+        ("fraction", Span("app.ratio").compare(Above(0.95))),
+        ("list", Span("http.request.header.accept-language").is("de")),
+        ("status message", StatusMessage.matches(".*timed out.*")),
+        ("name", Name.is(if service.grpc { &route.rpc_name } else { &route.span_name })),
         ("resource, unscoped", OracleField::Any("k8s.node.name").matches("node-0.*")),
         (
             "not matching",
-            OracleField::Span("code.function").compare(OracleComparison::MatchesNot(
-                OraclePattern::new(".*(list|get|create|internal).*"),
-            )),
+            Span("code.function")
+                .compare(MatchesNot(OraclePattern::new(".*(list|get|create|internal).*"))),
         ),
-        (
-            "absent",
-            OracleFilter::All(vec![
-                OracleField::Span("http.route").compare(OracleComparison::Absent),
-                OracleField::Kind.is_keyword("server"),
-            ]),
-        ),
-        ("status ok", OracleField::Status.is_keyword("ok")),
+        ("absent", All(vec![Span("http.route").compare(Absent), Kind.is_keyword("server")])),
+        ("status ok", Status.is_keyword("ok")),
     ];
     cases.into_iter().map(|(name, filter)| (name, false, LIMIT_MAX, filter)).collect()
 }

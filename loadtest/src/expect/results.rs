@@ -92,7 +92,8 @@ impl ExpectedResults {
         let mut collector = ExpectationCollector::new(topology, data_set, classes);
         for number in waves {
             let wave = TraceWave::new(topology, data_set, number);
-            if data_set.production.is_some() && data_set.wave_tenant(number) == 0 {
+            let tenant = data_set.wave_tenant(number);
+            if data_set.production.is_some() && tenant == 0 {
                 collector.results.counts.add_wave(topology, &wave, |request| {
                     !unknown_requests
                         .contains(&(number, u32::try_from(request).unwrap_or(u32::MAX)))
@@ -105,11 +106,7 @@ impl ExpectedResults {
                 uncertain_traces.extend(positions.map(|&(trace, _)| trace));
             }
             for (index, trace) in wave.traces.iter().enumerate() {
-                collector.trace(
-                    trace,
-                    data_set.wave_tenant(number),
-                    !uncertain_traces.contains(&index),
-                );
+                collector.trace(trace, tenant, !uncertain_traces.contains(&index));
             }
         }
         collector.results
@@ -165,10 +162,8 @@ struct ExpectationCollector<'a> {
     /// Equality lookups, indexed by key and value, because testing thousands of them against every
     /// span would be too slow.
     lookups: HashMap<&'static str, QueriesByValue<'a>>,
-    /// All other span filters, with their tenants.
-    others: Vec<(QueryPosition, u64, &'a OracleFilter)>,
-    /// Queries about several spans of a trace.
-    trace_criteria: Vec<(QueryPosition, u64, &'a TraceCriterion)>,
+    /// All other queries, with their tenants.
+    others: Vec<(QueryPosition, u64, &'a TraceCriterion)>,
     names: HashMap<String, Arc<str>>,
     /// How many spans of the current trace match each query.
     matched: BTreeMap<QueryPosition, u32>,
@@ -187,7 +182,7 @@ impl<'a> ExpectationCollector<'a> {
         classes: &'a [QueryClass],
     ) -> ExpectationCollector<'a> {
         let mut lookups: HashMap<_, QueriesByValue<'a>> = HashMap::new();
-        let (mut others, mut trace_criteria) = (Vec::new(), Vec::new());
+        let mut others = Vec::new();
         for (class, queries) in classes.iter().enumerate() {
             for (index, query) in queries.queries.iter().enumerate() {
                 let query_position = (class, index);
@@ -196,16 +191,10 @@ impl<'a> ExpectationCollector<'a> {
                         OracleField::Span(key) | OracleField::Any(key),
                         OracleComparison::Is(value),
                     )) if matches!(*key, "request.id" | "user.id") => {
-                        let values = lookups.entry(*key).or_default();
-                        values
-                            .entry(value.as_str())
-                            .or_default()
-                            .push((query_position, query.tenant));
+                        let queries = lookups.entry(*key).or_default().entry(value.as_str());
+                        queries.or_default().push((query_position, query.tenant));
                     }
-                    TraceCriterion::Spans(filter) => {
-                        others.push((query_position, query.tenant, filter))
-                    }
-                    whole => trace_criteria.push((query_position, query.tenant, whole)),
+                    other => others.push((query_position, query.tenant, other)),
                 }
             }
         }
@@ -213,7 +202,7 @@ impl<'a> ExpectationCollector<'a> {
         let tags = (0..data_set.tenants).map(|tenant| (tenant, ExpectedTags::default())).collect();
         let results = ExpectedResults { hits, tags, ..ExpectedResults::default() };
         let (names, matched) = (HashMap::new(), BTreeMap::new());
-        ExpectationCollector { topology, lookups, others, trace_criteria, names, matched, results }
+        ExpectationCollector { topology, lookups, others, names, matched, results }
     }
 
     fn trace(&mut self, trace: &GeneratedTrace<'_>, tenant: u64, is_acked: bool) {
@@ -239,17 +228,11 @@ impl<'a> ExpectationCollector<'a> {
             let subject =
                 SpanInContext { topology: self.topology, trace, trace_duration: end - start, span };
             self.lookup(subject, tenant);
-            for (query_position, query_tenant, filter) in &self.others {
-                if *query_tenant == tenant && filter.matches(subject) {
-                    *self.matched.entry(*query_position).or_default() += 1;
-                }
-            }
             if is_acked {
                 self.tags(subject, tenant);
             }
         }
-        for (query_position, _, criterion) in
-            self.trace_criteria.iter().filter(|(_, by, _)| *by == tenant)
+        for (query_position, _, criterion) in self.others.iter().filter(|(_, by, _)| *by == tenant)
         {
             let matched = criterion.matched(self.topology, trace, end - start);
             if matched > 0 {
@@ -346,14 +329,8 @@ mod tests {
     fn a_lost_request_makes_its_traces_uncertain() {
         let data_set = DataSet::reference(200);
         let topology = data_set.topology();
-        let unknown_requests = BTreeSet::from([(1, 0)]);
-        let mut results = ExpectedResults::collect(
-            &topology,
-            &data_set,
-            &[],
-            0..data_set.waves(),
-            &unknown_requests,
-        );
+        let (waves, unknown) = (0..data_set.waves(), BTreeSet::from([(1, 0)]));
+        let mut results = ExpectedResults::collect(&topology, &data_set, &[], waves, &unknown);
         results.finish();
         let touched: BTreeSet<usize> = TraceWave::new(&topology, &data_set, 1).requests[0]
             .iter()

@@ -41,33 +41,20 @@ pub type ExpectedDurations = BTreeMap<String, BTreeMap<u64, Vec<u64>>>;
 impl SeriesClass {
     /// The metrics queries whose cost is measured.
     pub fn all(topology: &ServiceTopology) -> Vec<SeriesClass> {
+        use OracleFilter::Everything;
+        use SeriesFunction::{Compare, Count, Histogram, Percentile, Rate};
         let service = Some(OracleField::Resource("service.name"));
         let class = |name, function, filter, by| SeriesClass { name, function, filter, by };
         let route = OracleField::Span("http.route").is(&topology.services[0].routes[0].template);
         let failed = OracleField::Status.is_keyword("error");
         let code = Some(OracleField::Span("http.response.status_code"));
         vec![
-            class("rate by service", SeriesFunction::Rate, OracleFilter::Everything, service),
-            class("errors by service", SeriesFunction::Count, failed, service),
-            class(
-                "99th percentile by service",
-                SeriesFunction::Percentile,
-                OracleFilter::Everything,
-                service,
-            ),
-            class(
-                "histogram of durations",
-                SeriesFunction::Histogram,
-                OracleFilter::Everything,
-                None,
-            ),
-            class("rate of a route by status code", SeriesFunction::Rate, route, code),
-            class(
-                "comparison of failed spans",
-                SeriesFunction::Compare,
-                OracleFilter::Everything,
-                None,
-            ),
+            class("rate by service", Rate, Everything, service),
+            class("errors by service", Count, failed, service),
+            class("99th percentile by service", Percentile, Everything, service),
+            class("histogram of durations", Histogram, Everything, None),
+            class("rate of a route by status code", Rate, route, code),
+            class("comparison of failed spans", Compare, Everything, None),
         ]
     }
 

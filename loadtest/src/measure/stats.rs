@@ -58,7 +58,7 @@ pub struct RunTotals {
 }
 
 /// One interval of the run.
-#[derive(Debug, Clone, Copy, Serialize)]
+#[derive(Debug, Clone, Copy, Default, Serialize)]
 pub struct IntervalStats {
     /// End of the interval, in seconds since the start.
     pub at_seconds: f64,
