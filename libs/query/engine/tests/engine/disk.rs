@@ -64,7 +64,7 @@ impl DiskFixture {
         let found = complete(engine.search(&sources, &plan("{ !(name = ``) }", 5)).await.unwrap());
         let wanted = FetchRequest {
             trace_ids: encode_ids(&[TraceId([7; 16])]).into(),
-            ..FetchRequest::default()
+            ..Default::default()
         };
         let fetched = complete(engine.fetch(&sources, &wanted).await.unwrap());
         self.deps.tasks.finish().await;

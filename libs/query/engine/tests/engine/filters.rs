@@ -1,6 +1,7 @@
 //! Random filters, as text for the engine and as a simple evaluation on the models.
 
 use proptest::prelude::*;
+use proptest::sample::select;
 
 use super::spans::{AttributeValue, Event, SpanModel, TraceModel, word};
 use super::spellings::respelled;
@@ -126,16 +127,12 @@ pub fn field_value(field: &str, trace: &TraceModel, span: &SpanModel) -> Option<
             let mut nearest = lineage.take(trace.spans.len()).chain(&trace.spans);
             nearest.find_map(|of| field_value(&field[3..], trace, of))
         }
-        "parent.a" => find_parent(trace, span)
-            .and_then(|parent| parent.a.clone().or_else(|| parent.resource.a.clone())),
-        "parent.span.b" => find_parent(trace, span).and_then(|parent| parent.b.clone()),
-        "parent.resource.service.name" => {
-            find_parent(trace, span)?.resource.service.clone().map(AttributeValue::Text)
+        "parent.a" => field_value(".a", trace, find_parent(trace, span)?),
+        "parent.span.b" | "parent.resource.service.name" => {
+            field_value(&field["parent.".len()..], trace, find_parent(trace, span)?)
         }
-        "rootName" => trace.root().map(|root| AttributeValue::Text(root.name.clone())),
-        "rootServiceName" => trace
-            .root()
-            .map(|root| AttributeValue::Text(root.resource.service.clone().unwrap_or_default())),
+        "rootName" => field_value("name", trace, trace.root()?),
+        "rootServiceName" => Some(AttributeValue::Text(trace.root()?.service())),
         other => unreachable!("{other}"),
     }
 }
@@ -167,19 +164,27 @@ fn passes(op: &str, value: &AttributeValue, wanted: &AttributeValue) -> bool {
     }
 }
 
+/// Comparisons of one of the fields with one of the values.
+pub fn comparisons(
+    fields: &'static [&'static str],
+    operators: &'static [&'static str],
+    values: impl Strategy<Value = AttributeValue>,
+) -> impl Strategy<Value = FilterModel> {
+    (select(fields), select(operators), values)
+        .prop_map(|(field, op, value)| FilterModel::Test(field, op, value))
+}
+
+pub fn texts(choices: &'static [&'static str]) -> impl Strategy<Value = AttributeValue> {
+    select(choices).prop_map(|text| AttributeValue::Text(text.to_owned()))
+}
+
+fn presence(fields: &'static [&'static str]) -> impl Strategy<Value = FilterModel> {
+    (select(fields), any::<bool>()).prop_map(|(field, present)| FilterModel::Nil(field, present))
+}
+
 fn leaf() -> impl Strategy<Value = FilterModel> {
-    let attribute = || {
-        prop::sample::select(vec![
-            "span.a",
-            "span.b",
-            "resource.a",
-            ".a",
-            ".b",
-            "parent.a",
-            "parent.span.b",
-        ])
-    };
-    let text_field = prop::sample::select(vec![
+    let attributes = &["span.a", "span.b", "resource.a", ".a", ".b", "parent.a", "parent.span.b"];
+    let text_fields = &[
         "resource.service.name",
         "name",
         "rootName",
@@ -188,26 +193,16 @@ fn leaf() -> impl Strategy<Value = FilterModel> {
         "span.a",
         ".a",
         "resource.a",
-    ]);
+    ];
+    let operators = &["=", "!=", "<", ">="];
     prop_oneof![
-        6 => (text_field, prop::sample::select(vec!["=", "!=", "<", ">="]), word())
-            .prop_map(|(field, op, value)| {
-                FilterModel::Test(field, op, AttributeValue::Text(value))
-            }),
-        3 => (attribute(), prop::sample::select(vec!["=", "!=", "<", ">="]), 0i64..4)
-            .prop_map(|(field, op, value)| {
-                FilterModel::Test(field, op, AttributeValue::Int(value))
-            }),
-        1 => (attribute(), prop::sample::select(vec!["=", "!="]), any::<bool>())
-            .prop_map(|(field, op, value)| {
-                FilterModel::Test(field, op, AttributeValue::Truth(value))
-            }),
-        2 => (attribute(), any::<bool>()).prop_map(|(field, present)| {
-            FilterModel::Nil(field, present)
-        }),
+        6 => comparisons(text_fields, operators, word().prop_map(AttributeValue::Text)),
+        3 => comparisons(attributes, operators, (0i64..4).prop_map(AttributeValue::Int)),
+        1 => comparisons(attributes, &["=", "!="], any::<bool>().prop_map(AttributeValue::Truth)),
+        2 => presence(attributes),
         1 => (0u8..3).prop_map(FilterModel::Status),
         1 => (0u8..6).prop_map(FilterModel::Kind),
-        1 => (prop::sample::select(vec!["<", ">="]), 0u64..30)
+        1 => (select(vec!["<", ">="]), 0u64..30)
             .prop_map(|(op, nanos)| FilterModel::Duration(op, nanos)),
         1 => (0u64..100).prop_map(FilterModel::TraceDuration),
         1 => Just(FilterModel::IsRoot),
@@ -216,12 +211,8 @@ fn leaf() -> impl Strategy<Value = FilterModel> {
 }
 
 fn trace_level_filters() -> impl Strategy<Value = FilterModel> {
-    let word = prop::sample::select(vec!["x", "y", ""]).prop_map(str::to_owned);
-    let field = prop::sample::select(vec!["rootName", "rootServiceName"]);
     prop_oneof![
-        2 => (field, word).prop_map(|(field, word)| {
-            FilterModel::Test(field, "=", AttributeValue::Text(word))
-        }),
+        2 => comparisons(&["rootName", "rootServiceName"], &["="], texts(&["x", "y", ""])),
         1 => (10u64..90).prop_map(FilterModel::TraceDuration),
     ]
 }
@@ -232,23 +223,17 @@ pub fn filters() -> impl Strategy<Value = FilterModel> {
 }
 
 fn any_span_filters() -> impl Strategy<Value = FilterModel> {
-    let field = || prop::sample::select(vec!["any.a", "any.b"]);
-    let test = (field(), prop::sample::select(vec!["=", "=", "!=", ">="]), 0i64..4)
-        .prop_map(|(field, op, value)| FilterModel::Test(field, op, AttributeValue::Int(value)));
-    let nil =
-        (field(), any::<bool>()).prop_map(|(field, present)| FilterModel::Nil(field, present));
-    combinations(prop_oneof![3 => test, 1 => nil, 2 => leaf()])
+    let fields = &["any.a", "any.b"];
+    let test =
+        comparisons(fields, &["=", "=", "!=", ">="], (0i64..4).prop_map(AttributeValue::Int));
+    combinations(prop_oneof![3 => test, 1 => presence(fields), 2 => leaf()])
 }
 
 /// Event conditions are not negated, because it is a separate question what that means for spans
 /// without events.
 fn span_filters() -> impl Strategy<Value = FilterModel> {
-    let word = prop::sample::select(vec!["x", "y", ""]).prop_map(str::to_owned);
-    let event = (
-        prop::sample::select(vec!["event:name", "event.e"]),
-        prop::sample::select(vec!["=", "!="]),
-        word,
-    )
+    let word = select(vec!["x", "y", ""]).prop_map(str::to_owned);
+    let event = (select(vec!["event:name", "event.e"]), select(vec!["=", "!="]), word)
         .prop_map(|(field, op, value)| FilterModel::Event(field, op, value));
     // Conditions on the whole trace and on a span, which a fragment alone cannot decide.
     let across =

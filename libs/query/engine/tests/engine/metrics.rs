@@ -3,7 +3,7 @@
 
 #![allow(clippy::cast_precision_loss, clippy::cast_possible_truncation, reason = "small numbers")]
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use clew_engine::QueryLimits;
 use clew_proto::query::v1::MetricsRequest;
@@ -338,26 +338,21 @@ const COMPARE_CASES: [CompareCase; 8] = [
 ];
 
 /// The names and values of a span that a comparison counts, with each element of an array.
-fn compared_attributes(span: &SpanModel) -> Vec<(&'static str, Vec<String>)> {
-    let values = |value: &Option<AttributeValue>| match value.as_ref().map(to_static)? {
-        Static::Array(elements) => Some(elements.iter().map(format_value).collect::<Vec<_>>()),
-        scalar => Some(vec![format_value(&scalar)]),
+fn compared_attributes(span: &SpanModel) -> Vec<(&'static str, BTreeSet<String>)> {
+    let values = |value: Static| match value {
+        Static::Array(elements) => elements.iter().map(format_value).collect(),
+        scalar => BTreeSet::from([format_value(&scalar)]),
     };
-    let service = span.resource.service.clone().map(AttributeValue::Text);
-    let mut found = vec![
-        ("status", vec![format_value(&span_status(span))]),
-        ("kind", vec![format_value(&span_kind(span))]),
+    let fields = [
+        ("status", Some(span_status(span))),
+        ("kind", Some(span_kind(span))),
+        ("name", (!span.name.is_empty()).then(|| Static::string(&span.name))),
+        ("span.a", span.a.as_ref().map(to_static)),
+        ("span.b", span.b.as_ref().map(to_static)),
+        ("resource.a", span.resource.a.as_ref().map(to_static)),
+        ("resource.service.name", span.resource.service.as_deref().map(Static::string)),
     ];
-    found.extend((!span.name.is_empty()).then(|| ("name", vec![format!("text {}", span.name)])));
-    found.extend(values(&span.a).map(|values| ("span.a", values)));
-    found.extend(values(&span.b).map(|values| ("span.b", values)));
-    found.extend(values(&span.resource.a).map(|values| ("resource.a", values)));
-    found.extend(values(&service).map(|values| ("resource.service.name", values)));
-    found.iter_mut().for_each(|(_, values)| {
-        values.sort();
-        values.dedup();
-    });
-    found
+    fields.into_iter().filter_map(|(name, value)| Some((name, values(value?)))).collect()
 }
 
 proptest! {
@@ -418,7 +413,7 @@ fn most_frequent(all: &[StepSeries], top: usize) -> Vec<StepSeries> {
     let is_same = |a: &StepSeries, b: &StepSeries| {
         a.labels[0] == b.labels[0] && a.labels[1].0 == b.labels[1].0
     };
-    let (mut shown, mut marked) = (Vec::new(), std::collections::BTreeSet::new());
+    let (mut shown, mut marked) = (Vec::new(), BTreeSet::new());
     for values in all.chunk_by(is_same) {
         shown.extend(values.iter().take(top).cloned());
         let name = &values[0].labels[1].0;

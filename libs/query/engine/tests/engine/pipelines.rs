@@ -3,13 +3,15 @@
 
 #![allow(clippy::cast_precision_loss, clippy::cast_possible_wrap, reason = "small numbers")]
 
+use std::collections::BTreeSet;
+
 use clew_proto::query::v1::{FoundTrace, SearchRequest};
 use clew_proto::tempopb::SpanSet;
 use clew_test_features::sampled_cases;
 use clew_traceql::value::Static;
 use proptest::prelude::*;
 
-use super::filters::{FilterModel, field_value, filters, find_parent};
+use super::filters::{FilterModel, comparisons, field_value, filters, find_parent, texts};
 use super::run;
 use super::search::{admitted_traces, limits, requests};
 use super::spans::{AttributeValue, SpanModel, TraceModel};
@@ -164,49 +166,32 @@ impl ReferenceEvaluator<'_> {
         }
     }
 
+    fn matching(&self, filter: &FilterModel, of: &ExpectedSpanset) -> Vec<usize> {
+        of.spans.iter().copied().filter(|at| filter.matches(self.0, self.span(*at))).collect()
+    }
+
     fn sets(&self, sets: &SpansetModel, of: &ExpectedSpanset) -> Vec<ExpectedSpanset> {
         match sets {
-            SpansetModel::Filter(filter) => {
-                let passes = |at: &usize| filter.matches(self.0, self.span(*at));
-                let spans: Vec<usize> = of.spans.iter().copied().filter(passes).collect();
-                non_empty_spanset(spans, of)
-            }
+            SpansetModel::Filter(filter) => non_empty_spanset(self.matching(filter, of), of),
             SpansetModel::Pipeline(steps) => self.steps(steps, vec![of.clone()]),
             SpansetModel::Binary(op, left, right) => {
                 let left = union_spans(&self.sets(left, of));
                 let right = union_spans(&self.sets(right, of));
-                let (form, relation) = match op.strip_prefix('!') {
-                    Some(relation) => ('!', relation),
-                    None => match op.strip_prefix('&').filter(|rest| *rest != "&") {
-                        Some(relation) => ('&', relation),
-                        None => (' ', *op),
-                    },
+                let relation = op.trim_start_matches(['!', '&']);
+                let on_right = |b: usize| {
+                    right.contains(&b) && left.iter().any(|a| self.is_related(relation, *a, b))
                 };
-                let spans = match (form, relation) {
-                    (' ', "&&") if left.is_empty() || right.is_empty() => Vec::new(),
-                    (' ', "&&" | "||") => of
-                        .spans
-                        .iter()
-                        .copied()
-                        .filter(|at| left.contains(at) || right.contains(at))
-                        .collect(),
-                    _ => {
-                        let on_right = |b: usize| {
-                            right.contains(&b)
-                                && left.iter().any(|a| self.is_related(relation, *a, b))
-                        };
-                        let on_left = |a: usize| {
-                            left.contains(&a)
-                                && right.iter().any(|b| self.is_related(relation, a, *b))
-                        };
-                        let wanted = |at: &usize| match form {
-                            '!' => right.contains(at) && !on_right(*at),
-                            '&' => on_right(*at) || on_left(*at),
-                            _ => on_right(*at),
-                        };
-                        of.spans.iter().copied().filter(wanted).collect()
-                    }
+                let on_left = |a: usize| {
+                    left.contains(&a) && right.iter().any(|b| self.is_related(relation, a, *b))
                 };
+                let wanted = |at: &usize| match *op {
+                    "&&" if left.is_empty() || right.is_empty() => false,
+                    "&&" | "||" => left.contains(at) || right.contains(at),
+                    _ if op.starts_with('!') => right.contains(at) && !on_right(*at),
+                    _ if op.starts_with('&') => on_right(*at) || on_left(*at),
+                    _ => on_right(*at),
+                };
+                let spans = of.spans.iter().copied().filter(wanted).collect();
                 non_empty_spanset(spans, of)
             }
         }
@@ -258,7 +243,7 @@ impl ReferenceEvaluator<'_> {
     ) -> Option<ExpectedSpanset> {
         let mut attributes = set.attributes.clone();
         let mut whole = false;
-        let mut found = Vec::new();
+        let mut found = BTreeSet::new();
         let mut values = Vec::new();
         for side in [left, right] {
             let (spans, parts): (Vec<usize>, Vec<(String, ScalarModel)>) = match side {
@@ -267,8 +252,7 @@ impl ReferenceEvaluator<'_> {
                     continue;
                 }
                 ScalarModel::CountOf(filter) => {
-                    let passes = |at: &usize| filter.matches(self.0, self.span(*at));
-                    let spans: Vec<usize> = set.spans.iter().copied().filter(passes).collect();
+                    let spans = self.matching(filter, set);
                     found.extend(spans.iter().copied());
                     (spans, vec![(canonical_text(side), ScalarModel::Count)])
                 }
@@ -311,9 +295,7 @@ impl ReferenceEvaluator<'_> {
             "!=" => left != right,
             other => unreachable!("{other}"),
         };
-        found.sort_unstable();
-        found.dedup();
-        let spans = if whole { set.spans.clone() } else { found };
+        let spans = if whole { set.spans.clone() } else { Vec::from_iter(found) };
         (holds && !spans.is_empty()).then_some(ExpectedSpanset { spans, attributes })
     }
 
@@ -364,22 +346,15 @@ fn non_empty_spanset(spans: Vec<usize>, of: &ExpectedSpanset) -> Vec<ExpectedSpa
 }
 
 fn union_spans(sets: &[ExpectedSpanset]) -> Vec<usize> {
-    let mut spans: Vec<usize> = sets.iter().flat_map(|set| set.spans.clone()).collect();
-    spans.sort_unstable();
-    spans.dedup();
-    spans
+    BTreeSet::from_iter(sets.iter().flat_map(|set| set.spans.clone())).into_iter().collect()
 }
 
 fn spansets(depth: u32) -> BoxedStrategy<SpansetModel> {
     // Often filters that an index can decide alone, so that both code paths are tested.
     let simple = prop_oneof![
-        2 => prop::sample::select(vec!["x", "y"])
-            .prop_map(|word| {
-                FilterModel::Test("resource.service.name", "=", AttributeValue::Text(word.to_owned()))
-            }),
+        2 => comparisons(&["resource.service.name"], &["="], texts(&["x", "y"])),
         2 => (0u8..3).prop_map(FilterModel::Status),
-        1 => prop::sample::select(vec!["x", "y"])
-            .prop_map(|word| FilterModel::Test("name", "=", AttributeValue::Text(word.to_owned()))),
+        1 => comparisons(&["name"], &["="], texts(&["x", "y"])),
         1 => Just(FilterModel::Constant(true)),
     ];
     let filter = prop_oneof![3 => simple, 1 => filters()].prop_map(SpansetModel::Filter);

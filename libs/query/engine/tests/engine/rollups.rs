@@ -47,8 +47,7 @@ const PRODUCER: u8 = 4;
 const CONSUMER: u8 = 5;
 
 fn service(span: &SpanModel) -> ServiceIdentity {
-    let name = span.resource.service.as_deref().unwrap_or_default();
-    ServiceIdentity::named(name)
+    ServiceIdentity::named(&*span.service())
 }
 
 fn call_series(
@@ -75,6 +74,11 @@ fn failed(span: &SpanModel) -> bool {
 }
 
 impl Plain<'_> {
+    /// The spans whose ancestors form no cycle.
+    fn rooted(&self) -> impl Iterator<Item = &SpanModel> {
+        self.0.spans.iter().filter(|span| self.above(span).is_some())
+    }
+
     fn parent(&self, span: &SpanModel) -> Option<&SpanModel> {
         self.0.spans.iter().find(|other| other.id == span.parent)
     }
@@ -164,8 +168,7 @@ impl Plain<'_> {
 
     /// The entry spans that a span called.
     fn served(&self, caller: &SpanModel) -> Vec<&SpanModel> {
-        let spans = self.0.spans.iter().filter(|span| self.above(span).is_some());
-        spans.filter(|span| span.parent == caller.id && self.is_entry(span)).collect()
+        self.rooted().filter(|span| span.parent == caller.id && self.is_entry(span)).collect()
     }
 
     fn is_message(caller: &SpanModel, server: &SpanModel) -> bool {
@@ -174,9 +177,8 @@ impl Plain<'_> {
 
     /// The spans during which a visit waits.
     fn waits(&self, entry: &SpanModel) -> Vec<&SpanModel> {
-        let spans = self.0.spans.iter().filter(|span| self.above(span).is_some());
         let mut waits = Vec::new();
-        for span in spans.filter(|span| self.visit(span) == entry.id) {
+        for span in self.rooted().filter(|span| self.visit(span) == entry.id) {
             if calls(span) {
                 waits.push(span);
             }
@@ -187,8 +189,7 @@ impl Plain<'_> {
     }
 
     fn is_callee_failed(&self, entry: &SpanModel) -> bool {
-        let in_visit = self.0.spans.iter().filter(|span| self.above(span).is_some());
-        in_visit.filter(|span| self.visit(span) == entry.id).any(|span| {
+        self.rooted().filter(|span| self.visit(span) == entry.id).any(|span| {
             (calls(span) && failed(span))
                 || self.served(span).iter().any(|s| !Self::is_message(span, s) && failed(s))
         })
@@ -210,12 +211,9 @@ impl Plain<'_> {
             }
             let class = self.class(span);
             if span.parent == 0 {
-                count(
-                    span.start,
-                    RollupSeries::Request { class: class.clone(), dimensions: Default::default() },
-                    span.duration,
-                    failed(span),
-                );
+                let series =
+                    RollupSeries::Request { class: class.clone(), dimensions: Default::default() };
+                count(span.start, series, span.duration, failed(span));
             }
             if span.parent == 0 && span.kind == SERVER {
                 let user = ServiceIdentity::named(USER_SERVICE);
@@ -261,6 +259,13 @@ impl Plain<'_> {
         class: &RequestClass,
         count: &mut impl FnMut(u64, RollupSeries, u64, bool),
     ) {
+        let gap_series = |server: ServiceIdentity, operation: &str| RollupSeries::Gap {
+            class: class.clone(),
+            client: service(client),
+            server,
+            operation: Arc::from(operation),
+            dimensions: Default::default(),
+        };
         let servers = self.served(client);
         let waited = servers.iter().filter(|server| !Self::is_message(client, server));
         let waited: u64 = waited.map(|server| server.duration).sum();
@@ -279,30 +284,16 @@ impl Plain<'_> {
                 count(server.start, series, waited, false);
             }
             if calls(client) {
-                let series = RollupSeries::Gap {
-                    class: class.clone(),
-                    client: service(client),
-                    server: service(server),
-                    operation: Arc::from(server.name.as_str()),
-                    dimensions: Default::default(),
-                };
+                let series = gap_series(service(server), &server.name);
                 let gap = client.duration.saturating_sub(waited) / servers.len() as u64;
                 count(client.start, series, gap, failed(client) && !failed(server));
             }
         }
         let covers = self.0.spans.iter().any(|span| {
-            let calls_here = calls(span) && self.visit_has(client, span);
-            let is_caller = !self.served(span).is_empty() && self.visit_has(client, span);
-            calls_here || is_caller
+            (calls(span) || !self.served(span).is_empty()) && self.visit_has(client, span)
         });
         if calls(client) && servers.is_empty() && !covers {
-            let series = RollupSeries::Gap {
-                class: class.clone(),
-                client: service(client),
-                server: ServiceIdentity::named(""),
-                operation: Arc::from(client.name.as_str()),
-                dimensions: Default::default(),
-            };
+            let series = gap_series(ServiceIdentity::named(""), &client.name);
             count(client.start, series, client.duration, failed(client));
         }
     }

@@ -62,10 +62,9 @@ fn expected(
             id: trace.id,
             start: trace.start(),
             duration_ms: 0,
-            root_service: trace.root().map_or_else(
-                || "<root span not yet received>".to_owned(),
-                |root| root.resource.service.clone().unwrap_or_default(),
-            ),
+            root_service: trace
+                .root()
+                .map_or_else(|| "<root span not yet received>".to_owned(), SpanModel::service),
             root_name: trace.root().map(|root| root.name.clone()).unwrap_or_default(),
             matched: spansets.then(|| (u32::try_from(spans.len()).unwrap(), ids)),
             services: services(trace),
@@ -79,7 +78,7 @@ fn expected(
 fn services(trace: &TraceModel) -> Vec<(String, u32, u32)> {
     let mut services = std::collections::BTreeMap::<String, (u32, u32)>::new();
     for span in &trace.spans {
-        let counts = services.entry(span.resource.service.clone().unwrap_or_default()).or_default();
+        let counts = services.entry(span.service()).or_default();
         counts.0 += 1;
         counts.1 += u32::from(span.status == 2);
     }
@@ -189,7 +188,6 @@ proptest! {
 
 fn tag(trace: &TraceModel, span: &SpanModel, key: &str, wanted: &str) -> bool {
     let root = trace.root();
-    let service = |span: &SpanModel| span.resource.service.clone().unwrap_or_default();
     let equal = |value: &Option<AttributeValue>| match value {
         Some(AttributeValue::Text(text)) => text == wanted,
         Some(AttributeValue::Int(number)) => number.to_string() == wanted,
@@ -201,9 +199,9 @@ fn tag(trace: &TraceModel, span: &SpanModel, key: &str, wanted: &str) -> bool {
         "a" => equal(&span.a) || equal(&span.resource.a),
         "b" => equal(&span.b),
         "name" => span.name.contains(wanted),
-        "service.name" => service(span).contains(wanted),
+        "service.name" => span.service().contains(wanted),
         "root.name" => root.is_some_and(|root| root.name.contains(wanted)),
-        "root.service.name" => root.is_some_and(|root| service(root).contains(wanted)),
+        "root.service.name" => root.is_some_and(|root| root.service().contains(wanted)),
         "status.code" => span.status == if wanted == "ok" { 1 } else { 2 },
         other => unreachable!("{other}"),
     }

@@ -85,10 +85,6 @@ proptest! {
             assert_eq!(flushed_rollup(&table.read(), counted), flushed_rollup(&table.read(), None));
         });
     }
-}
-
-proptest! {
-    #![proptest_config(ProptestConfig::with_cases(sampled_cases(200)))]
 
     #[test]
     fn the_changes_of_a_head_add_up_to_its_rollup(

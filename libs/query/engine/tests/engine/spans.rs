@@ -46,6 +46,11 @@ pub struct SpanModel {
 }
 
 impl SpanModel {
+    /// Empty if it has none.
+    pub fn service(&self) -> String {
+        self.resource.service.clone().unwrap_or_default()
+    }
+
     /// The sample weight, from `attribute` if that names one.
     pub fn weight(&self, attribute: &str) -> u64 {
         match &self.b {

@@ -22,42 +22,33 @@ fn keyword(word: &str) -> SortableTagValue {
     (0, 0, word.to_owned(), "keyword")
 }
 
+fn string(text: &str) -> SortableTagValue {
+    (1, 0, text.to_owned(), "string")
+}
+
 fn scalar(value: &AttributeValue) -> Vec<SortableTagValue> {
     match value {
-        AttributeValue::Text(text) => vec![(1, 0, text.clone(), "string")],
+        AttributeValue::Text(text) => vec![string(text)],
         AttributeValue::Int(number) => vec![(2, *number, number.to_string(), "int")],
         AttributeValue::Truth(truth) => vec![(4, i64::from(*truth), truth.to_string(), "bool")],
-        AttributeValue::Texts(texts) => {
-            texts.iter().map(|text| (1, 0, text.clone(), "string")).collect()
-        }
+        AttributeValue::Texts(texts) => texts.iter().map(|text| string(text)).collect(),
     }
 }
 
 fn values(field: &str, trace: &TraceModel, span: &SpanModel) -> Vec<SortableTagValue> {
     let of = |value: &Option<AttributeValue>| value.as_ref().map(scalar).unwrap_or_default();
-    let text = |text: &str| match text {
-        "" => Vec::new(),
-        text => scalar(&AttributeValue::Text(text.to_owned())),
-    };
+    let text = |text: &str| if text.is_empty() { Vec::new() } else { vec![string(text)] };
     match field {
         "span.a" => of(&span.a),
         ".a" => [of(&span.a), of(&span.resource.a)].concat(),
         "resource.service.name" => of(&span.resource.service.clone().map(AttributeValue::Text)),
-        "event.e" => span
-            .events
-            .iter()
-            .flat_map(|event| of(&event.e.clone().map(AttributeValue::Text)))
-            .collect(),
+        "event.e" => span.events.iter().flat_map(|event| &event.e).map(|e| string(e)).collect(),
         "event:name" => span.events.iter().flat_map(|event| text(&event.name)).collect(),
         "name" => text(&span.name),
         "status" => vec![keyword(STATUS[usize::from(span.status)])],
         "span:kind" => vec![keyword(KIND[usize::from(span.kind)])],
         "rootName" => trace.root().map(|root| text(&root.name)).unwrap_or_default(),
-        "trace:rootService" => trace
-            .root()
-            .and_then(|root| root.resource.service.clone())
-            .map(|service| text(&service))
-            .unwrap_or_default(),
+        "trace:rootService" => trace.root().map(|root| text(&root.service())).unwrap_or_default(),
         "duration" => Vec::new(),
         other => unreachable!("{other}"),
     }
@@ -173,14 +164,12 @@ proptest! {
     ) {
         let mut expected = BTreeSet::new();
         for (_, span) in selected_spans(&layout, filter.as_ref(), None, range) {
-            let has = |there: bool, scope: &'static str, name: &'static str| {
-                there.then_some((scope, name))
-            };
-            expected.extend(has(span.a.is_some(), "span", "a"));
-            expected.extend(has(span.b.is_some(), "span", "b"));
-            expected.extend(has(span.resource.a.is_some(), "resource", "a"));
-            expected.extend(has(span.resource.service.is_some(), "resource", "service.name"));
-            expected.extend(has(span.events.iter().any(|e| e.e.is_some()), "event", "e"));
+            expected.extend(span.a.is_some().then_some(("span", "a")));
+            expected.extend(span.b.is_some().then_some(("span", "b")));
+            expected.extend(span.resource.a.is_some().then_some(("resource", "a")));
+            let has_service = span.resource.service.is_some();
+            expected.extend(has_service.then_some(("resource", "service.name")));
+            expected.extend(span.events.iter().any(|e| e.e.is_some()).then_some(("event", "e")));
         }
         expected.retain(|(of, _)| scope.is_empty() || scope == *of);
         let request = TagNamesRequest {

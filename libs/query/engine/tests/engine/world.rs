@@ -132,12 +132,8 @@ impl Layout {
         Some((start, fragments.iter().map(TraceModel::end).max()?))
     }
 
-    fn table(&self, source: usize) -> SpanTable {
-        self.filtered_table(source, |_| true)
-    }
-
     /// A table of some spans in a source, selected by their numbers.
-    fn filtered_table(&self, source: usize, takes: impl Fn(usize) -> bool) -> SpanTable {
+    fn table(&self, source: usize, takes: impl Fn(usize) -> bool) -> SpanTable {
         let mut table = SpanTable::new(7);
         let spans = self.spans_in(source).into_iter().enumerate();
         for (_, (trace, span)) in spans.filter(|(at, _)| takes(*at)) {
@@ -174,7 +170,7 @@ impl World {
         let mut leaves: Vec<Vec<Arc<dyn SpanSource>>> = vec![Vec::new(); LEAVES];
         let mut all = Vec::new();
         for (at, (model, leaf)) in layout.source_models.iter().enumerate() {
-            let mut table = layout.table(at);
+            let mut table = layout.table(at, |_| true);
             let rows = table.row_count();
             let name = format!("source {at}");
             let has_rollup = layout.rollups && at != 1;
@@ -194,8 +190,7 @@ impl World {
                     Arc::new(readers[at % readers.len()].source(block))
                 }
                 SourceModel::Merged => {
-                    let halves =
-                        [0, 1].map(|half| layout.filtered_table(at, |span| span % 2 == half));
+                    let halves = [0, 1].map(|half| layout.table(at, |span| span % 2 == half));
                     let halves = halves.iter().filter(|half| half.row_count() > 0);
                     let merged = merge_blocks(halves, has_rollup);
                     let block = put_bytes(&bucket, &format!("block-{at}"), &merged).await;

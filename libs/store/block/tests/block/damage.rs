@@ -8,7 +8,7 @@ use clew_traceql::plan::{AttributeScope, FieldCondition, Intrinsic, ScopedField,
 use proptest::prelude::*;
 
 use crate::golden::small_batches;
-use crate::round_trip::{OPTIONS, build_table, flush, open, slice};
+use crate::round_trip::{OPTIONS, build_table, flush, open, slice, tag_values};
 use crate::spans::traces_data;
 
 fn block() -> Bytes {
@@ -31,10 +31,7 @@ fn read_all(bytes: &Bytes) -> Result<(Vec<Trace>, String), BlockError> {
     ] {
         let condition = FieldCondition { field: field.clone(), test: ValuePredicate::Exists };
         results += &format!("{:?}", opened.search.lookup(&condition)?);
-        opened.search.tag_values(&field, None, &mut |value| {
-            results += &format!("{value:?}");
-            std::ops::ControlFlow::Continue(())
-        })?;
+        results += &format!("{:?}", tag_values(&opened.search, &field)?.0);
     }
     for row in 0..opened.search.row_count() {
         results += &format!("{:?}", opened.search.row_start_end(row));

@@ -14,7 +14,7 @@ use crate::spans::{
     AttributeValue, attribute_field, bare_traces_data, batches, message, traces_data,
 };
 
-fn build_block_with(buffer: &Bytes, split: bool, options: &BlockOptions) -> Bytes {
+fn build_block(buffer: &Bytes, split: bool, options: &BlockOptions) -> Bytes {
     let mut table = SpanTable::new(1);
     let pushed = table.push(buffer).unwrap();
     if split {
@@ -23,10 +23,6 @@ fn build_block_with(buffer: &Bytes, split: bool, options: &BlockOptions) -> Byte
         }
     }
     flush(&table, options)
-}
-
-fn build_block(buffer: &Bytes, split: bool) -> Bytes {
-    build_block_with(buffer, split, &OPTIONS)
 }
 
 pub(crate) struct MergeOutcome {
@@ -86,10 +82,6 @@ fn merge(blocks: &[Bytes], keep: impl Fn(&TraceId) -> bool) -> MergeOutcome {
     merge_with(blocks, keep, &OPTIONS)
 }
 
-fn write(traces: &[Trace]) -> Bytes {
-    write_traces(traces, &[], &OPTIONS)
-}
-
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(sampled_cases(64)))]
 
@@ -97,8 +89,8 @@ proptest! {
     fn a_merge_holds_what_its_blocks_hold(batches in batches(), marked: u8) {
         let buffers = encode_batches(&batches);
         let is_marked = |at: usize| marked & (1 << (at % 8)) != 0;
-        let blocks: Vec<Bytes> =
-            buffers.iter().enumerate().map(|(at, buffer)| build_block(buffer, is_marked(at))).collect();
+        let blocks: Vec<Bytes> = buffers.iter().enumerate()
+            .map(|(at, buffer)| build_block(buffer, is_marked(at), &OPTIONS)).collect();
         let MergeOutcome { traces, split, duplicates, .. } = merge(&blocks, |_| true);
         let expected = merged(&buffers);
         prop_assert_eq!(&traces, &expected);
@@ -120,7 +112,7 @@ proptest! {
         reversed.reverse();
         prop_assert_eq!(&merge(&reversed, |_| true).traces, &traces);
         // Merging the output again changes nothing.
-        let again = write(&traces);
+        let again = write_traces(&traces, &[], &OPTIONS);
         let opened = open(&again).unwrap();
         for trace in &traces {
             let stored = opened.trace(&trace.id).unwrap();
@@ -133,7 +125,8 @@ proptest! {
     #[test]
     fn filtered_traces_are_dropped(batches in batches(), which: u8) {
         let buffers = encode_batches(&batches);
-        let blocks: Vec<Bytes> = buffers.iter().map(|buffer| build_block(buffer, false)).collect();
+        let blocks: Vec<Bytes> =
+            buffers.iter().map(|buffer| build_block(buffer, false, &OPTIONS)).collect();
         let keep = |id: &TraceId| (id.0[15] ^ which) & 3 != 0;
         let mut expected = merged(&buffers);
         expected.retain(|trace| keep(&trace.id));
@@ -155,7 +148,7 @@ proptest! {
         let options = |wide| if wide { BlockOptions { page_bytes: 6_000, ..OPTIONS } } else { OPTIONS };
         let blocks: Vec<Bytes> = parts
             .iter()
-            .map(|batches| build_block_with(&traces_data(batches), marked, &options(wide_in)))
+            .map(|batches| build_block(&traces_data(batches), marked, &options(wide_in)))
             .collect();
         let keep = |id: &TraceId| (id.0[15] ^ which) & 7 != 0;
         let MergeOutcome { traces, split, written, .. } = merge_with(&blocks, keep, &options(wide_out));
@@ -218,7 +211,7 @@ fn full_span(trace: u8, id: u8) -> Vec<u8> {
 fn every_field_is_copied() {
     let block = |traces: std::ops::Range<u8>| {
         let spans = traces.flat_map(|trace| (1..40).map(move |id| full_span(trace, id)));
-        build_block_with(&bare_traces_data(&Vec::from_iter(spans)), false, &BlockOptions::default())
+        build_block(&bare_traces_data(&Vec::from_iter(spans)), false, &BlockOptions::default())
     };
     let blocks = [block(1..40), block(40..80), block(80..83)];
     let options = BlockOptions { page_bytes: 64 << 10, ..BlockOptions::default() };
@@ -235,6 +228,6 @@ fn every_field_is_copied() {
 #[test]
 fn merging_empty_inputs_gives_no_traces() {
     assert!(matches!(BlockMerger::new(Vec::new()).step(), Ok(MergeStep::End)));
-    let empty = write(&[]);
+    let empty = write_traces(&[], &[], &OPTIONS);
     assert_eq!(merge(&[empty.clone(), empty], |_| true).traces, []);
 }

@@ -4,10 +4,9 @@ use std::cmp::Ordering;
 use std::ops::Bound;
 
 use clew_model::otlp::view::{
-    AnyValueView, KeyValueView, ScopeView, SpanView, array_elements, resource_attributes,
+    AnyValueView, ScopeView, SpanView, array_elements, resource_attributes,
 };
 use clew_model::trace::{SpanRecord, Trace, TraceSummary};
-use clew_model::wire::WireError;
 use clew_traceql::plan::{AttributeScope, FieldCondition, Intrinsic, ScopedField, ValuePredicate};
 use clew_traceql::value::{SpanKind, SpanStatus, Static};
 
@@ -67,34 +66,25 @@ pub(crate) fn values(
     field: &ScopedField,
 ) -> Option<Vec<Vec<FieldValue>>> {
     let span = SpanView::parse(&record.bytes).unwrap();
-    let values_for_key =
-        |key: &str, pairs: &mut dyn Iterator<Item = Result<KeyValueView<'_>, WireError>>| {
-            Some(
-                pairs
-                    .map(|pair| pair.unwrap())
-                    .filter(|pair| pair.key == key)
-                    .map(|pair| attribute(&pair.value))
-                    .collect(),
-            )
-        };
-    match field {
-        ScopedField::Attribute(AttributeScope::Span, key) => {
-            values_for_key(key, &mut span.attributes())
+    let (scope, key) = match field {
+        ScopedField::Attribute(scope, key) => (scope, key),
+        ScopedField::Intrinsic(intrinsic) => {
+            return intrinsic_values(record, &span, trace, *intrinsic);
         }
-        ScopedField::Attribute(AttributeScope::Resource, key) => {
-            values_for_key(key, &mut resource_attributes(&record.resource.bytes))
+    };
+    let pairs: Vec<_> = match scope {
+        AttributeScope::Span => span.attributes().collect(),
+        AttributeScope::Resource => resource_attributes(&record.resource.bytes).collect(),
+        AttributeScope::Instrumentation => {
+            ScopeView::parse(&record.scope.bytes).unwrap().attributes().collect()
         }
-        ScopedField::Attribute(AttributeScope::Instrumentation, key) => {
-            values_for_key(key, &mut ScopeView::parse(&record.scope.bytes).unwrap().attributes())
+        AttributeScope::Event => {
+            span.events().flat_map(|event| event.unwrap().attributes()).collect()
         }
-        ScopedField::Attribute(AttributeScope::Event, key) => {
-            values_for_key(key, &mut span.events().flat_map(|event| event.unwrap().attributes()))
-        }
-        ScopedField::Attribute(AttributeScope::Link, key) => {
-            values_for_key(key, &mut span.links().flat_map(|link| link.unwrap().attributes()))
-        }
-        ScopedField::Intrinsic(intrinsic) => intrinsic_values(record, &span, trace, *intrinsic),
-    }
+        AttributeScope::Link => span.links().flat_map(|link| link.unwrap().attributes()).collect(),
+    };
+    let pairs = pairs.into_iter().map(Result::unwrap).filter(|pair| *pair.key == **key);
+    Some(pairs.map(|pair| attribute(&pair.value)).collect())
 }
 
 fn intrinsic_values(

@@ -10,7 +10,7 @@ use clew_traceql::value::Static;
 use proptest::prelude::*;
 
 use crate::conditions::{condition, field};
-use crate::round_trip::{OPTIONS, OpenedBlock, build_table, flush, open, slice};
+use crate::round_trip::{OPTIONS, OpenedBlock, build_table, flush, open, slice, tag_values};
 use crate::spans::{batches, traces_data};
 
 struct EmptyPartCache;
@@ -73,12 +73,8 @@ proptest! {
             prop_assert_eq!(run_until_loaded(at, look_up).0, look_up(&search));
         }
         let values = |search: &BlockSearcher| {
-            let mut values = String::new();
-            let end = search.tag_values(&field, None, &mut |value| {
-                values += &format!("{value:?}");
-                std::ops::ControlFlow::Continue(())
-            });
-            format!("{values}{:?}{:?}", end.unwrap(), search.tag_names(None).unwrap())
+            let values = tag_values(search, &field).unwrap();
+            format!("{values:?}{:?}", search.tag_names(None).unwrap())
         };
         prop_assert_eq!(run_until_loaded(at, values).0, values(&search));
         prop_assert_eq!(run_until_loaded(at, describe_rows).0, describe_rows(&search));

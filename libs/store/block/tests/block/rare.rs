@@ -1,13 +1,13 @@
 //! Keys whose values hardly ever repeat are indexed apart from terms; lookups see no difference.
 
 use std::collections::BTreeSet;
-use std::ops::{Bound, ControlFlow};
+use std::ops::Bound;
 
 use clew_block::{LookupResult, RowSet, SpanTable};
 use clew_traceql::plan::{AttributeScope, FieldCondition, ScopedField, ValuePredicate};
 use clew_traceql::value::Static;
 
-use crate::round_trip::{OPTIONS, build_table, flush, open};
+use crate::round_trip::{OPTIONS, build_table, flush, open, tag_values};
 use crate::spans::{
     AttributeValue, Batch, TestSpan, any_value, bare_traces_data, bytes_field, traces_data,
 };
@@ -171,23 +171,12 @@ fn assert_pages_find_rare_texts(table: &SpanTable) {
 fn rare_numbers_are_values_and_rare_texts_are_named_by_their_rows() {
     let table = table();
     let opened = open(&flush(&table, &OPTIONS)).unwrap();
-    let mut sizes = BTreeSet::new();
-    opened
-        .search
-        .tag_values(&attribute("size"), None, &mut |value| {
-            sizes.insert(value.value.to_string());
-            ControlFlow::Continue(())
-        })
-        .unwrap();
-    assert_eq!(sizes, (0..SPANS).map(|n| int_value(n).to_string()).collect());
-    let mut ids = BTreeSet::new();
-    let end = opened
-        .search
-        .tag_values(&attribute("request.id"), None, &mut |value| {
-            ids.insert(value.value.to_string());
-            ControlFlow::Continue(())
-        })
-        .unwrap();
+    let values = |name| {
+        let (values, end) = tag_values(&opened.search, &attribute(name)).unwrap();
+        (BTreeSet::from_iter(values.iter().map(|tag| tag.value.to_string())), end)
+    };
+    assert_eq!(values("size").0, (0..SPANS).map(|n| int_value(n).to_string()).collect());
+    let (mut ids, end) = values("request.id");
     for page in &opened.pages {
         page.visit_texts("request.id", &end.long_values, opened.block.records(), |text| {
             ids.insert(Static::String(text.into()).to_string());

@@ -6,7 +6,7 @@ use clew_traceql::plan::{AttributeScope, FieldCondition, Prefilter, ScopedField,
 use clew_traceql::value::Static;
 
 use crate::rare::{numbers, span};
-use crate::round_trip::{build_block, build_table, open};
+use crate::round_trip::{OPTIONS, build_table, flush, open};
 use crate::spans::{AttributeValue, Batch, traces_data};
 
 const PODS: u64 = 300;
@@ -28,7 +28,7 @@ fn equals(name: &str, text: &str) -> Prefilter {
 #[test]
 fn conditions_are_combined_for_each_resource() {
     let table = build_table(&[traces_data(&Vec::from_iter((0..PODS).map(pod)))]);
-    let block = open(&build_block(&[&table])).unwrap().search;
+    let block = open(&flush(&table, &OPTIONS)).unwrap().search;
     let check = |conditions: &[&Prefilter], passes: fn(&u64) -> bool, exact: bool| {
         let found = block.lookup_resources(conditions).unwrap();
         let pods = numbers(&found.rows, |row| block.row_start_end(row).unwrap().0);

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use clew_block::{
     Block, BlockMeta, BlockOptions, BlockOrigin, BlockSearcher, BlockWriter, CompactionMeta,
     IndexedTagValue, LookupResult, PageEntry, ParentLocation, SearchSections, SpanPage, SpanTable,
-    TablePrefix, TraceFlags, pack, write_block,
+    TablePrefix, TagValuesEnd, TraceFlags, pack, write_block,
 };
 use clew_model::otlp::SpanView;
 use clew_model::otlp::view::kind;
@@ -81,6 +81,19 @@ impl OpenedBlock {
     }
 }
 
+/// All values that an index has for a field, and what it leaves to the pages.
+pub(crate) fn tag_values(
+    search: &BlockSearcher,
+    field: &ScopedField,
+) -> Result<(Vec<IndexedTagValue>, TagValuesEnd), clew_block::BlockError> {
+    let mut values = Vec::new();
+    let end = search.tag_values(field, None, &mut |value| {
+        values.push(value);
+        ControlFlow::Continue(())
+    })?;
+    Ok((values, end))
+}
+
 pub(crate) fn build_table(buffers: &[Bytes]) -> SpanTable {
     let mut table = SpanTable::new(42);
     for buffer in buffers {
@@ -94,11 +107,6 @@ pub(crate) fn build_table(buffers: &[Bytes]) -> SpanTable {
 
 pub(crate) fn encode_batches(batches: &[Batch]) -> Vec<Bytes> {
     batches.chunks(2).map(traces_data).collect()
-}
-
-pub(crate) fn build_block(tables: &[&SpanTable]) -> Bytes {
-    let rows = Vec::from_iter(tables.iter().map(|table| TablePrefix { table, rows_max: u32::MAX }));
-    write_block(&rows, &OPTIONS, meta()).unwrap().into()
 }
 
 pub(crate) fn flush(table: &SpanTable, options: &BlockOptions) -> Bytes {
@@ -178,11 +186,10 @@ fn collect(
     values: &mut BTreeMap<String, u64>,
 ) -> impl FnMut(IndexedTagValue) -> ControlFlow<()> + '_ {
     |found| {
-        if !is_short(&found.value) {
-            // The index has long root and scope names, but no other long values.
-            return ControlFlow::Continue(());
+        // The index has long root and scope names, but no other long values.
+        if is_short(&found.value) {
+            *values.entry(format!("{:?}", found.value)).or_default() += found.rows;
         }
-        *values.entry(format!("{:?}", found.value)).or_default() += found.rows;
         ControlFlow::Continue(())
     }
 }
@@ -227,7 +234,8 @@ proptest! {
         let buffers = encode_batches(&batches);
         let (left, right) = buffers.split_at(split.min(buffers.len()));
         let (left, right) = (build_table(left), build_table(right));
-        let bytes = build_block(&[&left, &right]);
+        let rows = [&left, &right].map(|table| TablePrefix { table, rows_max: u32::MAX });
+        let bytes = Bytes::from(write_block(&rows, &OPTIONS, meta()).unwrap());
         let opened = open(&bytes).unwrap();
         let traces = merged(&buffers);
         let footer = opened.block.footer();
@@ -351,7 +359,7 @@ proptest! {
     fn both_writers_agree(batches in batches()) {
         let buffers = encode_batches(&batches);
         let table = build_table(&buffers);
-        let from_tables = build_block(&[&table]);
+        let from_tables = flush(&table, &OPTIONS);
         let traces = merged(&buffers);
         let from_traces = write_traces(&traces, &[], &OPTIONS);
         let kept: usize = traces.iter().map(|trace| trace.spans.len()).sum();
@@ -408,7 +416,7 @@ fn split_marks_reach_the_block() {
     table.mark_split(0);
     let id = table.trace_id(0).unwrap();
     assert!(table.is_split(0) && !table.is_split(1));
-    let opened = open(&build_block(&[&table])).unwrap();
+    let opened = open(&flush(&table, &OPTIONS)).unwrap();
     assert_eq!(opened.block.split_ids().ids(), [id]);
     assert!(opened.block.split_ids().contains(&id));
     assert_eq!(opened.block.footer().split, 1);
@@ -418,7 +426,7 @@ fn split_marks_reach_the_block() {
 
 #[test]
 fn a_block_opens_from_its_tail_alone() {
-    let block = build_block(&[&build_table(&encode_batches(&some_batches()))]);
+    let block = flush(&build_table(&encode_batches(&some_batches())), &OPTIONS);
     let needed = match Block::open(&block.slice(block.len() - 10..)) {
         Err(clew_block::BlockError::TailTooShort { needed }) => needed,
         other => panic!("{other:?}"),

@@ -1,7 +1,6 @@
 //! A value index never rules out a block that has a match, and its summary has the tags of the block.
 
 use std::collections::BTreeSet;
-use std::ops::ControlFlow;
 
 use bytes::Bytes;
 use clew_block::{
@@ -14,7 +13,7 @@ use proptest::prelude::*;
 
 use crate::conditions::{condition, field};
 use crate::naive::{evaluate, merged};
-use crate::round_trip::{build_block, build_table, encode_batches, open, slice};
+use crate::round_trip::{OPTIONS, build_table, encode_batches, flush, open, slice, tag_values};
 use crate::spans::batches;
 
 fn layout() -> SkipIndexLayout {
@@ -44,7 +43,8 @@ proptest! {
         batches in batches(), conditions in proptest::collection::vec(condition(), 200),
     ) {
         let buffers = encode_batches(&batches);
-        let (values, traces) = (collect(&build_block(&[&build_table(&buffers)])), merged(&buffers));
+        let values = collect(&flush(&build_table(&buffers), &OPTIONS));
+        let traces = merged(&buffers);
         for condition in conditions {
             let matches = traces.iter().any(|trace| {
                 trace.spans.iter().any(|span| evaluate(span, &trace.summary(), &condition).passes)
@@ -60,7 +60,7 @@ proptest! {
     fn a_summary_has_the_tags_of_its_block(
         batches in batches(), fields in proptest::collection::vec(field(), 20),
     ) {
-        let bytes = build_block(&[&build_table(&encode_batches(&batches))]);
+        let bytes = flush(&build_table(&encode_batches(&batches)), &OPTIONS);
         let (summary, index) = (Bytes::from(collect(&bytes).tags.encode().unwrap()), open(&bytes).unwrap().search);
         let directory = TagDirectory::parse(&summary).unwrap();
         let names = index.tag_names(None).unwrap().into_iter().map(|tag| (tag.scope, tag.name.to_string()));
@@ -71,11 +71,8 @@ proptest! {
                 SummarisedValues::Absent => Vec::new(),
                 SummarisedValues::Listed(frame) => directory.values(&slice(&summary, &frame), |_| true).unwrap(),
             };
-            let mut expected = Vec::new();
-            index.tag_values(&field, None, &mut |tag| {
-                expected.push(tag.value);
-                ControlFlow::Continue(())
-            }).unwrap();
+            let (expected, _) = tag_values(&index, &field).unwrap();
+            let expected = expected.into_iter().map(|tag| tag.value).collect();
             prop_assert_eq!(listed(&field, found), listed(&field, expected), "{:?}", field);
         }
     }
