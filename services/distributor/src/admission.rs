@@ -116,14 +116,7 @@ impl AdmissionController {
         }
         let connection = sender.connection;
         let (upload, eviction) = used.uploads.begin(sender, now);
-        let permit = AdmissionPermit {
-            admission: self.clone(),
-            connection,
-            upload: Some(upload),
-            bytes: 0,
-            peak_bytes: 0,
-        };
-        Ok((permit, eviction))
+        Ok((self.permit(connection, Some(upload)), eviction))
     }
 
     /// Admits a request with a complete body of this size.
@@ -138,15 +131,17 @@ impl AdmissionController {
         self.check_queue(&mut used)?;
         used.requests += 1;
         drop(used);
-        let mut permit = AdmissionPermit {
-            admission: self.clone(),
-            connection: None,
-            upload: None,
-            bytes: 0,
-            peak_bytes: 0,
-        };
+        let mut permit = self.permit(None, None);
         permit.grow(bytes)?;
         Ok(permit)
+    }
+
+    fn permit(
+        self: &Arc<Self>,
+        connection: Option<ConnectionId>,
+        upload: Option<UploadId>,
+    ) -> AdmissionPermit {
+        AdmissionPermit { admission: self.clone(), connection, upload, bytes: 0, peak_bytes: 0 }
     }
 
     /// Checks that the queue has room for one more request.

@@ -1,6 +1,5 @@
 //! Receives the body of a request: limited in size and time, and counted as it arrives.
 
-mod limits;
 mod stall_timeout;
 
 use std::time::Duration;
@@ -15,7 +14,6 @@ use http::request::Parts;
 use http_body_util::BodyExt;
 use hyper::body::Body as _;
 
-pub(crate) use self::limits::BodyLimits;
 use self::stall_timeout::StallTimeout;
 use crate::admission::AdmissionPermit;
 use crate::error::PushError;
@@ -29,6 +27,19 @@ const DRAINED_BYTES_MAX: u64 = 64 << 20;
 
 /// The timeout for draining a refused body.
 const DRAIN_TIME: Duration = Duration::from_secs(10);
+
+/// Limits on the size and duration of a request body.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct BodyLimits {
+    /// The maximum size before decompression.
+    pub(crate) bytes_max: usize,
+    /// The time for the whole body.
+    pub(crate) timeout: Duration,
+    /// How long the body may arrive too slowly to meet `timeout`.
+    pub(crate) stall_max: Duration,
+    /// The retry hint after a timeout.
+    pub(crate) retry_after: Duration,
+}
 
 /// A request body that is being received.
 pub(crate) struct IncomingBody {

@@ -1,6 +1,5 @@
 //! Decompresses without trusting the input: the output is limited, and counted while it grows.
 
-mod errors;
 mod inflate;
 mod lz4;
 mod snappy;
@@ -10,7 +9,6 @@ use std::io::{ErrorKind, Read};
 
 use bytes::Bytes;
 
-use self::errors::too_large;
 use self::inflate::InflateReader;
 use crate::admission::AdmissionPermit;
 use crate::content_encoding::ContentEncoding;
@@ -138,6 +136,18 @@ impl BoundedOutput {
             }
         }
     }
+}
+
+/// Refuses what follows the end of a compressed stream, since the decompressor would drop it.
+fn check_trailing(rest: &[u8]) -> std::io::Result<()> {
+    if rest.iter().all(|byte| *byte == 0 || byte.is_ascii_whitespace()) {
+        return Ok(());
+    }
+    Err(std::io::Error::other("more data follows its end: send one stream per request"))
+}
+
+fn too_large(bytes_max: usize) -> PushError {
+    PushError::TooLarge { form: "after decompression", bytes_max }
 }
 
 fn damaged(coding: ContentEncoding, error: &std::io::Error) -> PushError {

@@ -8,6 +8,7 @@ use clew_model::TenantId;
 use clew_model::logs::Severity;
 use clew_model::otlp::request::ScannedSpan;
 use clew_model::otlp::{ScanLimits, ScannedRequest, Signal};
+use clew_ring::{ShardId, TenantRing};
 use clew_runtime::{Deps, RateLimitedLog};
 
 use crate::admission::AdmissionController;
@@ -21,7 +22,7 @@ use crate::plan::{self, NoWritableShard, RequestPart};
 use crate::rate::RateLimiter;
 use crate::redaction::RedactionSource;
 use crate::refusals::RefusalTracker;
-use crate::ring_cache::{RingCache, TenantShardLookup};
+use crate::ring_cache::RingCache;
 use crate::router::WriteRouter;
 
 /// The state that all requests share.
@@ -79,19 +80,11 @@ impl IngestContext {
         &self,
         scan: &ScannedRequest,
         spans: &[ScannedSpan],
-        candidates: &TenantShardLookup,
-        avoid: &BTreeSet<clew_ring::ShardId>,
+        ring: &TenantRing,
+        avoid: &BTreeSet<ShardId>,
     ) -> Result<Vec<RequestPart>, NoWritableShard> {
         let bytes_max = self.config.batch_bytes_max.as_usize();
-        let leader = |shard| self.router.leader(shard);
-        plan::partition_by_shard(
-            scan,
-            spans,
-            |trace_id| candidates.candidate_shards(trace_id),
-            leader,
-            avoid,
-            bytes_max,
-        )
+        plan::partition_by_shard(scan, spans, ring, &*self.router, avoid, bytes_max)
     }
 
     /// Refuses a request whose parts are too large together, as each repeats its resources.
@@ -106,6 +99,17 @@ impl IngestContext {
     pub(crate) fn unavailable(&self, reason: &'static str, message: &str) -> PushError {
         let (message, retry_after) = (message.to_owned(), self.retry_after());
         PushError::Unavailable { reason, message, retry_after }
+    }
+
+    /// Gives up `work` at the client's deadline, which is on the monotonic clock.
+    pub(crate) async fn with_deadline<T>(
+        &self,
+        deadline: Option<Duration>,
+        work: impl Future<Output = Result<T, PushError>>,
+    ) -> Result<T, PushError> {
+        let Some(deadline) = deadline else { return work.await };
+        let left = deadline.saturating_sub(self.deps.clock.monotonic());
+        self.deps.clock.timeout(left, work).await.unwrap_or(Err(PushError::Deadline))
     }
 
     /// How long shards may take to acknowledge a request.

@@ -10,14 +10,13 @@ use std::time::Duration;
 
 use clew_model::ErrorKind;
 use clew_model::otlp::request::ScannedSpan;
-use clew_ring::ShardId;
+use clew_ring::{ShardId, TenantRing};
 
 use crate::append::start_append;
 use crate::context::IngestContext;
 use crate::error::PushError;
 use crate::pending::{AcceptedRequest, PartFailure, PendingRequest};
 use crate::plan::{NoWritableShard, RequestPart};
-use crate::ring_cache::TenantShardLookup;
 
 /// The delay between attempts if no candidate shard of a trace has a leader that responds.
 const RETRY_DELAY: Duration = Duration::from_millis(200);
@@ -29,7 +28,7 @@ pub(crate) struct Delivery {
     /// When the client stops waiting, on the monotonic clock.
     pub(crate) deadline: Option<Duration>,
     /// Maps its traces to their candidate shards.
-    pub(crate) candidates: Arc<TenantShardLookup>,
+    pub(crate) ring: Arc<TenantRing>,
     /// The parts that are yet to be sent.
     pub(crate) parts: Vec<RequestPart>,
 }
@@ -51,7 +50,7 @@ impl Delivery {
                 record_failure(&ingest, failure);
                 avoid.insert(failure.part.shard);
             }
-            if let Some(refusal) = terminal_error(&failures, ingest.retry_after()) {
+            if let Some(refusal) = terminal_error(&ingest, &failures) {
                 return Err(refusal);
             }
             let spans = failures.into_iter().flat_map(|failure| failure.part.spans).collect();
@@ -63,7 +62,7 @@ impl Delivery {
                 // No candidate shard has a leader that responds, perhaps because of an election.
                 if clock.monotonic().saturating_add(RETRY_DELAY) >= give_up_at {
                     let message = format!("shard {home} and its alternatives: {message}");
-                    return Err(unavailable("append_failed", message, ingest.retry_after()));
+                    return Err(ingest.unavailable("append_failed", &message));
                 }
                 clock.sleep(RETRY_DELAY).await;
                 avoid.clear();
@@ -95,31 +94,25 @@ impl Delivery {
         spans: &Arc<[ScannedSpan]>,
         avoid: &BTreeSet<ShardId>,
     ) -> Result<Result<Vec<RequestPart>, NoWritableShard>, PushError> {
-        let (request, candidates) = (self.request.clone(), self.candidates.clone());
+        let (request, ring) = (self.request.clone(), self.ring.clone());
         let (context, spans, avoid) = (ingest.clone(), spans.clone(), avoid.clone());
-        let partition =
-            move || context.partition_by_shard(&request.scan, &spans, &candidates, &avoid);
-        let parts = ingest.deps.tasks.compute(partition).await;
-        parts.map_err(|error| PushError::Internal(error.to_string()))
+        let partition = move || context.partition_by_shard(&request.scan, &spans, &ring, &avoid);
+        Ok(ingest.deps.tasks.compute(partition).await?)
     }
 }
 
 /// The error for the whole request, if trying other shards would not help.
-fn terminal_error(failures: &[PartFailure], retry_after: Duration) -> Option<PushError> {
+fn terminal_error(ingest: &IngestContext, failures: &[PartFailure]) -> Option<PushError> {
     let find_kind = |kind| failures.iter().map(|f| &f.error).find(|error| error.kind == kind);
     if let Some(error) = find_kind(ErrorKind::Overloaded) {
         // Moving the load to other shards would only spread the overload.
-        let retry_after = error.retry_after.unwrap_or(retry_after);
+        let retry_after = error.retry_after.unwrap_or(ingest.retry_after());
         return Some(PushError::Overloaded { message: error.message.clone(), retry_after });
     }
     // The spans were checked, so a shard that calls them invalid runs another release, or has a
     // bug. In both cases, the operator has to act, and the client should keep the spans and retry.
     let error = find_kind(ErrorKind::Invalid)?;
-    Some(unavailable("append_invalid", error.message.clone(), retry_after))
-}
-
-fn unavailable(reason: &'static str, message: String, retry_after: Duration) -> PushError {
-    PushError::Unavailable { reason, message, retry_after }
+    Some(ingest.unavailable("append_invalid", &error.message))
 }
 
 fn record_failure(ingest: &IngestContext, failure: &PartFailure) {

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use axum::Router as AxumRouter;
 use axum::extract::{Request, State};
-use axum::http::header::CONTENT_TYPE;
 use axum::response::Response;
 use axum::routing::post;
 use bytes::Bytes;
@@ -162,7 +161,7 @@ async fn export_if_grpc(
     ingest: State<Arc<IngestContext>>,
     request: Request,
 ) -> Response {
-    if request.headers().get(CONTENT_TYPE).is_some_and(grpc::is_grpc) {
+    if grpc::is_grpc(request.headers()) {
         grpc::export(signal, ingest, request).await
     } else {
         misdirected::refuse(ingest, request).await

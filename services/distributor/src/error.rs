@@ -12,6 +12,7 @@ use clew_model::text::truncate_bytes;
 use clew_model::{ErrorKind, ModelError, TenantError};
 use clew_runtime::ServiceError;
 use clew_runtime::error::{grpc_code, http_status};
+use clew_runtime::tasks::TaskError;
 use http::StatusCode;
 use tonic::Code;
 
@@ -276,6 +277,12 @@ impl PushError {
     /// The message for the client, truncated to fit into a header.
     pub(crate) fn message(&self) -> String {
         shorten(self.to_string(), MESSAGE_BYTES_MAX)
+    }
+}
+
+impl From<TaskError> for PushError {
+    fn from(error: TaskError) -> PushError {
+        PushError::Internal(error.to_string())
     }
 }
 

@@ -11,7 +11,6 @@ use std::time::Duration;
 use axum::body::Body;
 use axum::extract::State;
 use bytes::{BufMut, Bytes, BytesMut};
-use clew_model::TenantId;
 use clew_model::otlp::Signal;
 use clew_runtime::error::retry_info_details;
 use http::header::CONTENT_TYPE;
@@ -23,9 +22,9 @@ use crate::body::IncomingBody;
 use crate::content_encoding::ContentEncoding;
 use crate::context::IngestContext;
 use crate::error::PushError;
-use crate::push::{BodyFormat, PushOutcome, PushRequest};
-use crate::uploads::UploadSender;
-use crate::{response, tenant};
+use crate::push::{BodyFormat, PushOutcome};
+use crate::receive::IncomingRequest;
+use crate::response;
 
 pub(crate) const fn path(signal: Signal) -> &'static str {
     match signal {
@@ -63,7 +62,18 @@ pub(crate) async fn receive(
     encode_response: fn(&PushOutcome) -> Vec<u8>,
 ) -> Response<Body> {
     let started = ingest.deps.clock.monotonic();
-    let taken = accept_request(ingest, format, started, request).await;
+    let (head, body) = request.into_parts();
+    let coding = head.headers.get("grpc-encoding").map(HeaderValue::as_bytes);
+    let request = IncomingRequest {
+        head: &head,
+        upload: &mut IncomingBody::new(&head, body),
+        format,
+        coding: ContentEncoding::from_name(coding.unwrap_or_default()),
+        deadline: parse_timeout(&head.headers).map(|timeout| started.saturating_add(timeout)),
+        framing_bytes: FRAMING,
+        unframe,
+    };
+    let taken = request.accept(ingest).await;
     let code = taken.as_ref().map_or_else(PushError::grpc_code, |_| Code::Ok);
     let elapsed = ingest.deps.clock.monotonic() - started;
     ingest.metrics.record_request(protocol, &format!("{code:?}"), elapsed);
@@ -78,59 +88,12 @@ pub(crate) fn error_response(refusal: &PushError) -> Response<Body> {
 }
 
 /// gRPC with protobuf messages. gRPC-Web has another framing, `+json` other messages.
-pub(crate) fn is_grpc(content_type: &HeaderValue) -> bool {
+pub(crate) fn is_grpc(headers: &HeaderMap) -> bool {
+    let Some(content_type) = headers.get(CONTENT_TYPE) else { return false };
     let media_type = content_type.as_bytes().split(|byte| *byte == b';').next();
     let media_type = media_type.unwrap_or_default().trim_ascii();
     media_type.eq_ignore_ascii_case(b"application/grpc")
         || media_type.eq_ignore_ascii_case(b"application/grpc+proto")
-}
-
-async fn accept_request(
-    ingest: &Arc<IngestContext>,
-    format: BodyFormat,
-    started: Duration,
-    request: Request<Body>,
-) -> Result<PushOutcome, PushError> {
-    let tenant = tenant::from_headers(request.headers(), ingest.multitenancy_enabled);
-    let known = tenant.clone().ok();
-    let deadline = parse_timeout(request.headers()).map(|timeout| started.saturating_add(timeout));
-    let taken = match tenant {
-        Ok(tenant) => push_for_tenant(ingest, tenant, format, deadline, request).await,
-        Err(error) => Err(PushError::Tenant(error)),
-    };
-    if let Err(refusal) = &taken {
-        ingest.record_refused_export(format.signal(), known.as_ref(), refusal);
-    }
-    taken
-}
-
-async fn push_for_tenant(
-    ingest: &Arc<IngestContext>,
-    tenant: TenantId,
-    format: BodyFormat,
-    deadline: Option<Duration>,
-    request: Request<Body>,
-) -> Result<PushOutcome, PushError> {
-    let coding = match request.headers().get("grpc-encoding") {
-        Some(name) => ContentEncoding::from_name(name.as_bytes())?,
-        None => ContentEncoding::Identity,
-    };
-    let (head, body) = request.into_parts();
-    let (mut permit, eviction) = ingest
-        .admission(format.signal())?
-        .admit_upload(UploadSender::from_extensions(&tenant, &head.extensions))?;
-    let (clock, limits) = (&ingest.deps.clock, ingest.body_limits(format.signal(), FRAMING));
-    let mut upload = IncomingBody::new(&head, body);
-    let reading = upload.read(limits, clock, &mut permit, eviction);
-    let framed = match deadline {
-        None => reading.await,
-        Some(deadline) => {
-            let left = deadline.saturating_sub(clock.monotonic());
-            clock.timeout(left, reading).await.unwrap_or(Err(PushError::Deadline))
-        }
-    }?;
-    let (coding, raw) = unframe(framed, coding)?;
-    ingest.ingest(PushRequest { tenant, raw, coding, format, deadline, permit }).await
 }
 
 /// Extracts the only message of a unary call, and its actual encoding.
@@ -212,6 +175,10 @@ fn status(refusal: &PushError) -> Status {
 mod tests {
     use super::*;
 
+    fn header(name: &str, value: &str) -> HeaderMap {
+        HeaderMap::from_iter([(name.parse().unwrap(), value.parse().unwrap())])
+    }
+
     #[test]
     fn frames_are_checked() {
         let frame =
@@ -238,7 +205,7 @@ mod tests {
 
     #[test]
     fn only_grpc_with_protobuf_is_taken() {
-        let is = |text: &'static str| is_grpc(&HeaderValue::from_static(text));
+        let is = |text| is_grpc(&header("content-type", text));
         assert!(is("application/grpc") && is("Application/gRPC+proto; charset=utf-8"));
         for other in ["application/grpc-web", "application/grpc-web+proto", "application/grpc+json"]
         {
@@ -248,11 +215,7 @@ mod tests {
 
     #[test]
     fn timeouts_are_read() {
-        let timeout = |text: &'static str| {
-            let mut headers = HeaderMap::new();
-            headers.insert("grpc-timeout", HeaderValue::from_static(text));
-            parse_timeout(&headers)
-        };
+        let timeout = |text| parse_timeout(&header("grpc-timeout", text));
         assert_eq!(timeout("10S"), Some(Duration::from_secs(10)));
         assert_eq!(timeout("250m"), Some(Duration::from_millis(250)));
         assert_eq!(timeout("99999999H"), Some(Duration::from_secs(359_999_996_400)));

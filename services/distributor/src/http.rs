@@ -7,23 +7,22 @@ use std::time::Duration;
 
 use axum::body::Body;
 use axum::extract::State;
-use clew_model::TenantId;
 use clew_model::logs::FILTERED_RECORDS_HEADER;
 use clew_model::otlp::Signal;
 use http::header::{ACCEPT_ENCODING, CONTENT_ENCODING, CONTENT_TYPE, RETRY_AFTER};
-use http::request::Parts;
 use http::{HeaderMap, HeaderValue, Request, Response, StatusCode};
 
 use crate::body::IncomingBody;
 use crate::content_encoding::ContentEncoding;
 use crate::context::IngestContext;
 use crate::error::{PushError, shorten};
-use crate::push::{BodyFormat, PushOutcome, PushRequest};
-use crate::uploads::UploadSender;
-use crate::{response, tenant};
+use crate::push::{BodyFormat, PushOutcome};
+use crate::receive::IncomingRequest;
+use crate::response;
+use crate::translator::SpanTranslator;
 
 /// The longest content type shown to the client, in bytes.
-pub(crate) const TYPE_BYTES_MAX: usize = 128;
+const TYPE_BYTES_MAX: usize = 128;
 
 /// Handles a POST to [`Signal::path`].
 pub(crate) async fn export(
@@ -46,8 +45,27 @@ pub(crate) async fn export(
     .await
 }
 
+/// Handles a request in another protocol than OTLP, or refuses it if it has no translator. Success
+/// is a 202, whose text tells about rejected spans; errors are plain text, too.
+pub(crate) async fn accept_translated(
+    ingest: &Arc<IngestContext>,
+    request: Request<Body>,
+    translator: Result<SpanTranslator, PushError>,
+) -> Response<Body> {
+    let protocol = translator.as_ref().map_or("http", |translator| translator.protocol);
+    let format = translator.map(BodyFormat::Translated);
+    receive(ingest, request, protocol, format, |result| match result {
+        Ok(outcome) => {
+            let line = response::message(outcome).map(|message| message + "\n");
+            respond(StatusCode::ACCEPTED, TEXT, line.unwrap_or_default().into())
+        }
+        Err(refusal) => error_response(None, refusal),
+    })
+    .await
+}
+
 /// Ingests the body of a request, unless `format` is a refusal, and counts the request.
-pub(crate) async fn receive(
+async fn receive(
     ingest: &Arc<IngestContext>,
     request: Request<Body>,
     protocol: &str,
@@ -58,7 +76,18 @@ pub(crate) async fn receive(
     let (head, body) = request.into_parts();
     let mut upload = IncomingBody::new(&head, body);
     let response = build_response(&match format {
-        Ok(format) => accept_request(ingest, format, &head, &mut upload).await,
+        Ok(format) => {
+            let request = IncomingRequest {
+                head: &head,
+                upload: &mut upload,
+                format,
+                coding: parse_content_encoding(&head.headers),
+                deadline: None,
+                framing_bytes: 0,
+                unframe: |body, coding| Ok((coding, body)),
+            };
+            request.accept(ingest).await
+        }
         Err(refusal) => {
             ingest.metrics.record_refused(None, refusal.reason());
             Err(refusal)
@@ -70,54 +99,35 @@ pub(crate) async fn receive(
     response
 }
 
-async fn accept_request(
-    ingest: &Arc<IngestContext>,
-    format: BodyFormat,
-    head: &Parts,
-    upload: &mut IncomingBody,
-) -> Result<PushOutcome, PushError> {
-    let tenant = tenant::from_headers(&head.headers, ingest.multitenancy_enabled);
-    let known = tenant.clone().ok();
-    let taken = match tenant {
-        Ok(tenant) => push_for_tenant(ingest, tenant, format, head, upload).await,
-        Err(error) => Err(PushError::Tenant(error)),
-    };
-    if let Err(refusal) = &taken {
-        ingest.record_refused_export(format.signal(), known.as_ref(), refusal);
-    }
-    taken
+/// Whether the content type is one of `known`; parameters such as a charset do not matter.
+pub(crate) fn has_media_type(headers: &HeaderMap, known: &[&str]) -> bool {
+    let media_type = content_type(headers).split(';').next().unwrap_or_default().trim();
+    known.iter().any(|known| media_type.eq_ignore_ascii_case(known))
 }
 
-async fn push_for_tenant(
-    ingest: &Arc<IngestContext>,
-    tenant: TenantId,
-    format: BodyFormat,
-    head: &Parts,
-    upload: &mut IncomingBody,
-) -> Result<PushOutcome, PushError> {
-    let coding = parse_content_encoding(&head.headers)?;
-    let (mut permit, eviction) = ingest
-        .admission(format.signal())?
-        .admit_upload(UploadSender::from_extensions(&tenant, &head.extensions))?;
-    let (clock, limits) = (&ingest.deps.clock, ingest.body_limits(format.signal(), 0));
-    let raw = upload.read(limits, clock, &mut permit, eviction).await?;
-    ingest.ingest(PushRequest { tenant, raw, coding, format, deadline: None, permit }).await
+/// The content type, as it is shown to the client.
+pub(crate) fn quote_content_type(headers: &HeaderMap) -> String {
+    shorten(content_type(headers).to_owned(), TYPE_BYTES_MAX)
 }
 
-/// The format that the content type names; parameters such as a charset do not matter.
+fn content_type(headers: &HeaderMap) -> &str {
+    headers.get(CONTENT_TYPE).and_then(|value| value.to_str().ok()).unwrap_or("none")
+}
+
+/// The format that the content type names.
 pub(crate) fn parse_content_type(
     signal: Signal,
     headers: &HeaderMap,
 ) -> Result<BodyFormat, PushError> {
-    let text = headers.get(CONTENT_TYPE).and_then(|value| value.to_str().ok()).unwrap_or("none");
-    let media_type = text.split(';').next().unwrap_or_default().trim();
-    let is = |known: &str| media_type.eq_ignore_ascii_case(known);
-    if is("application/x-protobuf") || is("application/protobuf") {
+    if has_media_type(headers, &["application/x-protobuf", "application/protobuf"]) {
         Ok(BodyFormat::Protobuf(signal))
-    } else if is("application/json") || is("application/x-ndjson") || is("application/jsonl") {
+    } else if has_media_type(
+        headers,
+        &["application/json", "application/x-ndjson", "application/jsonl"],
+    ) {
         Ok(BodyFormat::Json(signal))
     } else {
-        Err(PushError::UnknownType(shorten(text.to_owned(), TYPE_BYTES_MAX)))
+        Err(PushError::UnknownType(quote_content_type(headers)))
     }
 }
 
@@ -151,11 +161,6 @@ pub(crate) fn error_response(format: Option<BodyFormat>, refusal: &PushError) ->
         Some(BodyFormat::Translated(_)) | None => (TEXT, format!("{}\n", refusal.message()).into()),
     };
     with_hints(respond(refusal.http_status(), content_type, body), refusal)
-}
-
-/// A response with a line of text, or an empty one.
-pub(crate) fn text_response(status: StatusCode, line: Option<String>) -> Response<Body> {
-    respond(status, TEXT, line.map(|line| line + "\n").unwrap_or_default().into())
 }
 
 const PROTOBUF: HeaderValue = HeaderValue::from_static("application/x-protobuf");

@@ -11,20 +11,18 @@ use bytes::Bytes;
 use clew_jaeger::{JaegerError, datagram_to_otlp, protobuf_to_otlp, thrift_to_otlp};
 use clew_model::TenantId;
 use clew_model::otlp::Signal;
-use http::HeaderMap;
-use http::header::CONTENT_TYPE;
 
 use crate::content_encoding::ContentEncoding;
 use crate::context::IngestContext;
 use crate::error::PushError;
-use crate::http::cors;
+use crate::http::{accept_translated, cors, has_media_type, quote_content_type};
 use crate::push::{BodyFormat, PushRequest};
-use crate::translate::accept_http;
 use crate::translator::SpanTranslator;
 use crate::{Distributor, DistributorHandle, grpc};
 
 const GRPC_PATH: &str = "/jaeger.api_v2.CollectorService/PostSpans";
 const HTTP_PATH: &str = "/api/traces";
+const THRIFT_TYPES: [&str; 2] = ["application/x-thrift", "application/vnd.apache.thrift.binary"];
 
 const GRPC: SpanTranslator = SpanTranslator {
     protocol: "jaeger_grpc",
@@ -97,12 +95,15 @@ fn record_datagram(
 }
 
 async fn post_thrift(State(ingest): State<Arc<IngestContext>>, request: Request) -> Response {
-    let translator = check_content_type(request.headers()).map(|()| THRIFT_HTTP);
-    accept_http(&ingest, request, translator).await
+    let translator = match has_media_type(request.headers(), &THRIFT_TYPES) {
+        true => Ok(THRIFT_HTTP),
+        false => Err(PushError::NotThrift(quote_content_type(request.headers()))),
+    };
+    accept_translated(&ingest, request, translator).await
 }
 
 async fn post_spans(ingest: State<Arc<IngestContext>>, request: Request) -> Response {
-    if !is_grpc(&request) {
+    if !grpc::is_grpc(request.headers()) {
         return refuse(ingest, request).await;
     }
     // `PostSpansResponse` has no fields, so it cannot tell about rejected spans.
@@ -113,25 +114,11 @@ async fn post_spans(ingest: State<Arc<IngestContext>>, request: Request) -> Resp
 /// Tells the sender of any other request what this port is for.
 async fn refuse(State(ingest): State<Arc<IngestContext>>, request: Request) -> Response {
     let refusal = PushError::NotJaeger;
-    if is_grpc(&request) {
+    if grpc::is_grpc(request.headers()) {
         ingest.metrics.record_refused(None, refusal.reason());
         return grpc::error_response(&refusal);
     }
-    accept_http(&ingest, request, Err(refusal)).await
-}
-
-fn is_grpc(request: &Request) -> bool {
-    request.headers().get(CONTENT_TYPE).is_some_and(grpc::is_grpc)
-}
-
-fn check_content_type(headers: &HeaderMap) -> Result<(), PushError> {
-    let text = headers.get(CONTENT_TYPE).and_then(|value| value.to_str().ok()).unwrap_or("none");
-    let media_type = text.split(';').next().unwrap_or_default().trim();
-    let known = ["application/x-thrift", "application/vnd.apache.thrift.binary"];
-    if known.iter().any(|known| media_type.eq_ignore_ascii_case(known)) {
-        return Ok(());
-    }
-    Err(PushError::NotThrift(crate::error::shorten(text.to_owned(), crate::http::TYPE_BYTES_MAX)))
+    accept_translated(&ingest, request, Err(refusal)).await
 }
 
 fn to_refusal(error: JaegerError) -> PushError {

@@ -7,7 +7,6 @@ use std::sync::Arc;
 use axum::body::Body;
 use axum::extract::State;
 use clew_model::otlp::Signal;
-use http::header::CONTENT_TYPE;
 use http::{Request, Response};
 
 use crate::body::IncomingBody;
@@ -43,9 +42,9 @@ async fn reject(
 ) -> Response<Body> {
     let (head, body) = request.into_parts();
     ingest.metrics.record_refused(None, refusal.reason());
-    let response = match head.headers.get(CONTENT_TYPE) {
-        Some(content_type) if grpc::is_grpc(content_type) => grpc::error_response(refusal),
-        _ => error_response(parse_content_type(Signal::Traces, &head.headers).ok(), refusal),
+    let response = match grpc::is_grpc(&head.headers) {
+        true => grpc::error_response(refusal),
+        false => error_response(parse_content_type(Signal::Traces, &head.headers).ok(), refusal),
     };
     IncomingBody::new(&head, body).drain(&ingest.deps.clock).await;
     ingest.metrics.requests.with_label_values(&["other", response.status().as_str()]).inc();

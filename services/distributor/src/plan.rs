@@ -7,10 +7,10 @@ use std::collections::BTreeSet;
 use clew_model::TraceId;
 use clew_model::otlp::ScannedRequest;
 use clew_model::otlp::request::ScannedSpan;
-use clew_ring::{CandidateShards, ShardId};
+use clew_ring::{CandidateShards, ShardId, TenantRing};
 use hashbrown::HashMap;
 
-use crate::router::LeaderNode;
+use crate::router::{LeaderNode, WriteRouter};
 
 /// The spans of a request that go to one shard.
 pub(crate) struct RequestPart {
@@ -40,12 +40,12 @@ pub(crate) struct NoWritableShard {
 pub(crate) fn partition_by_shard(
     scan: &ScannedRequest,
     spans: &[ScannedSpan],
-    candidates: impl Fn(TraceId) -> CandidateShards,
-    leader: impl Fn(ShardId) -> Option<LeaderNode>,
+    ring: &TenantRing,
+    router: &dyn WriteRouter,
     avoid: &BTreeSet<ShardId>,
     bytes_max: usize,
 ) -> Result<Vec<RequestPart>, NoWritableShard> {
-    let mut leaders = LeaderCache { find_leader: leader, leaders: HashMap::new(), avoid };
+    let mut leaders = LeaderCache { router, leaders: HashMap::new(), avoid };
     let mut open: Vec<OpenPart> = Vec::new();
     let mut open_at: HashMap<(ShardId, bool), usize> = HashMap::new();
     // By the number of a shard, the part of the traces that are at home there. Nearly all are.
@@ -57,7 +57,7 @@ pub(crate) fn partition_by_shard(
             // The spans of a trace are usually adjacent.
             Some((trace_id, at)) if trace_id == span.trace_id => at,
             _ => {
-                let candidates = candidates(span.trace_id);
+                let candidates = ring.candidate_shards(span.trace_id);
                 let home = candidates.home.0 as usize;
                 if home_parts.len() <= home {
                     home_parts.resize(home + 1, None);
@@ -67,10 +67,7 @@ pub(crate) fn partition_by_shard(
                     None => {
                         let (shard, fallback, leader) = leaders.choose(&candidates)?;
                         let at = *open_at.entry((shard, fallback)).or_insert_with(|| {
-                            open.push(OpenPart {
-                                part: empty_part(shard, leader, fallback),
-                                last: None,
-                            });
+                            open.push(OpenPart::new(shard, leader, fallback));
                             open.len() - 1
                         });
                         home_parts[home] = (!fallback).then_some(at);
@@ -86,17 +83,12 @@ pub(crate) fn partition_by_shard(
         open.last = Some((span.resource, span.scope));
         if open.part.raw_bytes >= bytes_max {
             let RequestPart { shard, ref leader, fallback, .. } = open.part;
-            let next = empty_part(shard, leader.clone(), fallback);
-            parts.push(std::mem::replace(&mut open.part, next));
-            open.last = None;
+            let next = OpenPart::new(shard, leader.clone(), fallback);
+            parts.push(std::mem::replace(open, next).part);
         }
     }
     parts.extend(open.into_iter().map(|open| open.part).filter(|part| !part.spans.is_empty()));
     Ok(parts)
-}
-
-fn empty_part(shard: ShardId, leader: LeaderNode, fallback: bool) -> RequestPart {
-    RequestPart { shard, leader, fallback, spans: Vec::new(), raw_bytes: 0 }
 }
 
 /// A part still being filled.
@@ -107,6 +99,11 @@ struct OpenPart {
 }
 
 impl OpenPart {
+    fn new(shard: ShardId, leader: LeaderNode, fallback: bool) -> OpenPart {
+        let part = RequestPart { shard, leader, fallback, spans: Vec::new(), raw_bytes: 0 };
+        OpenPart { part, last: None }
+    }
+
     /// Bytes that `span` adds, with its resource and scope if they are not yet there; the framing
     /// is an upper bound.
     fn cost(&self, scan: &ScannedRequest, span: &ScannedSpan) -> usize {
@@ -125,13 +122,13 @@ impl OpenPart {
 }
 
 /// Looks up the leader of each shard once per request.
-struct LeaderCache<'a, F> {
-    find_leader: F,
+struct LeaderCache<'a> {
+    router: &'a dyn WriteRouter,
     leaders: HashMap<ShardId, Option<LeaderNode>>,
     avoid: &'a BTreeSet<ShardId>,
 }
 
-impl<F: Fn(ShardId) -> Option<LeaderNode>> LeaderCache<'_, F> {
+impl LeaderCache<'_> {
     fn choose(
         &mut self,
         candidates: &CandidateShards,
@@ -139,7 +136,7 @@ impl<F: Fn(ShardId) -> Option<LeaderNode>> LeaderCache<'_, F> {
         let home = candidates.home;
         for &shard in candidates.all() {
             let leader = self.leaders.entry(shard).or_insert_with(|| {
-                if self.avoid.contains(&shard) { None } else { (self.find_leader)(shard) }
+                if self.avoid.contains(&shard) { None } else { self.router.leader(shard) }
             });
             if let Some(leader) = leader {
                 return Ok((shard, shard != home, leader.clone()));

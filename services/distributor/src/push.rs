@@ -100,15 +100,7 @@ impl IngestContext {
         incoming: PushRequest,
     ) -> Result<PushOutcome, PushError> {
         let tenant = incoming.tenant.clone();
-        let result = match incoming.deadline {
-            None => self.accept(incoming).await,
-            Some(deadline) => {
-                let clock = &self.deps.clock;
-                let left = deadline.saturating_sub(clock.monotonic());
-                let taken = clock.timeout(left, self.accept(incoming)).await;
-                taken.unwrap_or(Err(PushError::Deadline))
-            }
-        };
+        let result = self.with_deadline(incoming.deadline, self.accept(incoming)).await;
         match &result {
             Ok(outcome) if outcome.signal == Signal::Traces => {
                 self.refusals.record(&tenant, false, self.deps.clock.monotonic());
@@ -135,8 +127,7 @@ impl IngestContext {
                 Err(ingest.unavailable("append_timeout", &message))
             })
         };
-        let sent = self.deps.tasks.run(sending).await;
-        sent.unwrap_or_else(|error| Err(PushError::Internal(error.to_string())))?;
+        self.deps.tasks.run(sending).await??;
         Ok(outcome)
     }
 
@@ -150,8 +141,7 @@ impl IngestContext {
             return self.prepare_blocking(incoming);
         }
         let ingest = self.clone();
-        let prepared = self.deps.tasks.compute(move || ingest.prepare_blocking(incoming)).await;
-        prepared.unwrap_or_else(|error| Err(PushError::Internal(error.to_string())))
+        self.deps.tasks.compute(move || ingest.prepare_blocking(incoming)).await?
     }
 
     fn prepare_blocking(&self, incoming: PushRequest) -> Result<PreparedPush, PushError> {
@@ -301,17 +291,16 @@ impl IngestContext {
         let newest = map
             .newest()
             .ok_or_else(|| self.unavailable("no_shard_map", "the cluster has no shards yet"))?;
-        let candidates = self.rings.tenant(newest, &tenant);
+        let ring = self.rings.tenant(newest, &tenant);
         let spans = std::mem::take(&mut scan.spans);
         permit.grow(size_of_val(spans.as_slice()) + sizes.memory_bytes())?;
-        let parts = self.partition_by_shard(&scan, &spans, &candidates, &BTreeSet::new());
+        let parts = self.partition_by_shard(&scan, &spans, &ring, &BTreeSet::new());
         let parts = parts.map_err(|NoWritableShard { home }| {
             self.metrics.append_failures.with_label_values(&["no_leader"]).inc();
             let message = format!("neither shard {home} nor its alternatives have a leader");
             self.unavailable("no_leader", &message)
         })?;
         self.check_size(&parts)?;
-        let generation = candidates.generation();
         let filtered_logs = Mutex::new(match signal {
             Signal::Traces => self.filtered_logs.take(&tenant),
             Signal::Logs => Vec::new(),
@@ -323,10 +312,10 @@ impl IngestContext {
             received,
             scan,
             sizes,
-            generation,
+            generation: newest.generation(),
             permit: Mutex::new(permit),
         };
-        Ok(Delivery { request: Arc::new(request), deadline, candidates, parts })
+        Ok(Delivery { request: Arc::new(request), deadline, ring, parts })
     }
 }
 

@@ -3,8 +3,8 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use clew_model::{TenantId, TraceId};
-use clew_ring::{CandidateShards, MapGeneration, Ring, TenantRing};
+use clew_model::TenantId;
+use clew_ring::{MapGeneration, Ring, TenantRing};
 use parking_lot::Mutex;
 
 /// The number of cached tenants at which the cache is cleared.
@@ -19,23 +19,7 @@ pub(crate) struct RingCache {
 struct CurrentRing {
     generation: u64,
     ring: Ring,
-    tenants: HashMap<TenantId, Arc<TenantShardLookup>>,
-}
-
-/// Maps the traces of one tenant to shards, in one generation.
-pub(crate) struct TenantShardLookup {
-    generation: u64,
-    ring: TenantRing,
-}
-
-impl TenantShardLookup {
-    pub(crate) fn generation(&self) -> u64 {
-        self.generation
-    }
-
-    pub(crate) fn candidate_shards(&self, trace_id: TraceId) -> CandidateShards {
-        self.ring.candidate_shards(trace_id)
-    }
+    tenants: HashMap<TenantId, Arc<TenantRing>>,
 }
 
 impl RingCache {
@@ -46,14 +30,13 @@ impl RingCache {
     }
 
     /// The ring of a tenant, over all shards.
-    pub(crate) fn tenant(&self, map: &MapGeneration, tenant: &TenantId) -> Arc<TenantShardLookup> {
+    pub(crate) fn tenant(&self, map: &MapGeneration, tenant: &TenantId) -> Arc<TenantRing> {
         let generation = map.generation();
         let mut current = self.current.lock();
         // A request may still have the map from before a change. It bypasses the cache, so that it
         // does not evict the newer ring.
         if current.as_ref().is_some_and(|current| current.generation > generation) {
-            let ring = Ring::new(Arc::new(map.clone())).tenant(tenant, 0);
-            return Arc::new(TenantShardLookup { generation, ring });
+            return Arc::new(Ring::new(Arc::new(map.clone())).tenant(tenant, 0));
         }
         let current = match current.as_mut() {
             Some(current) if current.generation == generation => current,
@@ -69,10 +52,9 @@ impl RingCache {
         if current.tenants.len() >= TENANTS_MAX {
             current.tenants.clear();
         }
-        let ring = current.ring.tenant(tenant, 0);
-        let candidates = Arc::new(TenantShardLookup { generation, ring });
-        current.tenants.insert(tenant.clone(), candidates.clone());
-        candidates
+        let ring = Arc::new(current.ring.tenant(tenant, 0));
+        current.tenants.insert(tenant.clone(), ring.clone());
+        ring
     }
 }
 
@@ -84,11 +66,12 @@ mod tests {
     fn a_newer_generation_replaces_the_table_and_an_older_one_does_not() {
         let rings = RingCache::default();
         let tenant = TenantId::single();
-        let generation = |n| MapGeneration::uniform(n, 4).unwrap();
+        // The number of shards tells the generations apart.
+        let generation = |n: u8| MapGeneration::uniform(n.into(), n.into()).unwrap();
         assert!(!rings.is_ready(1));
-        assert_eq!(rings.tenant(&generation(1), &tenant).generation(), 1);
+        assert_eq!(rings.tenant(&generation(1), &tenant).shards().len(), 1);
         let newer = rings.tenant(&generation(2), &tenant);
-        assert_eq!(rings.tenant(&generation(1), &tenant).generation(), 1);
+        assert_eq!(rings.tenant(&generation(1), &tenant).shards().len(), 1);
         assert!(rings.is_ready(2) && !rings.is_ready(1));
         assert!(Arc::ptr_eq(&newer, &rings.tenant(&generation(2), &tenant)));
     }

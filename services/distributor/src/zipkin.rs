@@ -12,9 +12,8 @@ use clew_zipkin::{ZipkinError, json_to_otlp, protobuf_to_otlp};
 use crate::Distributor;
 use crate::context::IngestContext;
 use crate::error::PushError;
-use crate::http::{cors, parse_content_type};
+use crate::http::{accept_translated, cors, parse_content_type};
 use crate::push::BodyFormat;
-use crate::translate::accept_http;
 use crate::translator::SpanTranslator;
 
 const JSON: SpanTranslator = SpanTranslator {
@@ -46,11 +45,11 @@ async fn post_spans(State(ingest): State<Arc<IngestContext>>, request: Request) 
         parse_content_type(Signal::Traces, request.headers()),
         Ok(BodyFormat::Protobuf(_))
     );
-    accept_http(&ingest, request, Ok(if is_protobuf { PROTOBUF } else { JSON })).await
+    accept_translated(&ingest, request, Ok(if is_protobuf { PROTOBUF } else { JSON })).await
 }
 
 async fn refuse(State(ingest): State<Arc<IngestContext>>, request: Request) -> Response {
-    accept_http(&ingest, request, Err(PushError::NotZipkin)).await
+    accept_translated(&ingest, request, Err(PushError::NotZipkin)).await
 }
 
 fn to_refusal(error: ZipkinError, bytes_max: usize) -> PushError {

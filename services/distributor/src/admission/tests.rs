@@ -24,6 +24,10 @@ pub(super) fn sender(port: u16) -> UploadSender {
     UploadSender { tenant: TenantId::single(), connection }
 }
 
+fn is_busy<T>(result: Result<T, PushError>, limit: &str) -> bool {
+    matches!(result, Err(PushError::Busy { what, .. }) if what == limit)
+}
+
 #[test]
 fn dropped_permits_release_their_bytes() {
     let (admission, _time) = admission(2, 10);
@@ -43,11 +47,8 @@ fn dropped_permits_release_their_bytes() {
 fn requests_are_counted() {
     let (admission, _time) = admission(1, 10);
     let first = admission.admit_complete(0).unwrap();
-    assert!(matches!(admission.admit_complete(0), Err(PushError::Busy { what: "requests", .. })));
-    assert!(matches!(
-        admission.admit_upload(sender(1)),
-        Err(PushError::Busy { what: "requests", .. })
-    ));
+    assert!(is_busy(admission.admit_complete(0), "requests"));
+    assert!(is_busy(admission.admit_upload(sender(1)), "requests"));
     drop(first);
     assert!(admission.admit_complete(0).is_ok());
 }
@@ -58,20 +59,14 @@ fn the_queue_is_limited_by_recent_throughput() {
     let queue = |mebi: usize| admission.admit_complete(mebi * MEBI).unwrap();
     // Nothing is known of the rate yet.
     let waiting = queue(33);
-    assert!(matches!(
-        admission.admit_upload(sender(1)),
-        Err(PushError::Busy { what: "bytes", .. })
-    ));
+    assert!(is_busy(admission.admit_upload(sender(1)), "bytes"));
     drop(waiting);
     // 33 and 67 MiB were finished in this second, so 200 MiB take two seconds.
     drop(queue(67));
     let waiting = [queue(150), queue(50)];
     assert!(admission.admit_upload(sender(1)).is_ok());
     let more = queue(1);
-    assert!(matches!(
-        admission.admit_upload(sender(1)),
-        Err(PushError::Busy { what: "bytes", .. })
-    ));
+    assert!(is_busy(admission.admit_upload(sender(1)), "bytes"));
     drop(more);
     time.advance(Duration::from_secs(7));
     assert!(admission.admit_upload(sender(1)).is_ok());
@@ -91,7 +86,7 @@ fn incomplete_uploads_do_not_count_as_queued() {
     quick.grow(33 * MEBI).unwrap();
     quick.queue().unwrap();
     // The queue is full now, so the slow request has to retry.
-    assert!(matches!(slow.queue(), Err(PushError::Busy { what: "bytes", .. })));
+    assert!(is_busy(slow.queue(), "bytes"));
     assert_eq!(admission.gauge.get(), 533 << 20);
     drop((slow, quick));
     assert_eq!(admission.gauge.get(), 0);

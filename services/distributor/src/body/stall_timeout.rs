@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use super::limits::BodyLimits;
+use super::BodyLimits;
 
 /// How long to wait for more of a body.
 pub(super) struct StallTimeout {

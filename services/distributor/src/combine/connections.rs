@@ -21,6 +21,7 @@ struct ConnectionLoad {
 }
 
 /// The connections over which a tenant has sent recently.
+#[derive(Default)]
 pub(super) struct ConnectionTracker {
     /// How long a sender with a backlog may take from a response to its next requests.
     reaction_max: Duration,
@@ -37,14 +38,7 @@ pub(super) struct ConnectionTracker {
 
 impl ConnectionTracker {
     pub(super) fn new(reaction_max: Duration) -> ConnectionTracker {
-        ConnectionTracker {
-            reaction_max,
-            connections: BTreeMap::new(),
-            saturated: BTreeSet::new(),
-            expected: BTreeSet::new(),
-            expected_in_flight: 0,
-            expected_until: Duration::ZERO,
-        }
+        ConnectionTracker { reaction_max, ..ConnectionTracker::default() }
     }
 
     /// Notes that a request has joined the waiting group.

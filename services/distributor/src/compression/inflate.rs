@@ -35,7 +35,7 @@ impl Read for InflateReader<'_> {
             self.rest = &self.rest[since(self.inner.total_in(), read)..];
             self.ended = status == Status::StreamEnd;
             if self.ended {
-                super::errors::check_trailing(self.rest)?;
+                super::check_trailing(self.rest)?;
             }
             if written > 0 {
                 return Ok(written);

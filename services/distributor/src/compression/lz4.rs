@@ -26,7 +26,7 @@ pub(super) fn check_end(raw: &[u8]) -> Result<()> {
         let size = u32::from_le_bytes(*size) & 0x7fff_ffff;
         if size == 0 {
             let content_checksum = if has(0x04) { 4 } else { 0 };
-            return super::errors::check_trailing(
+            return super::check_trailing(
                 frame.get(at + content_checksum..).ok_or_else(truncated)?,
             );
         }

@@ -1,7 +1,7 @@
 //! Snappy's two formats: a single block with a length prefix, or a framed stream of such blocks.
 //! Older collectors send the stream under the name of the block format, so the body itself decides.
 
-use super::errors::too_large;
+use super::too_large;
 use crate::admission::AdmissionPermit;
 use crate::content_encoding::ContentEncoding;
 use crate::error::PushError;
@@ -23,18 +23,14 @@ pub(super) fn decode_block(
     bytes_max: usize,
     permit: &mut AdmissionPermit,
 ) -> Result<Vec<u8>, PushError> {
-    let damaged = |error: snap::Error| PushError::Coding {
-        coding: ContentEncoding::Snappy.as_str(),
-        message: error.to_string(),
-    };
-    let length = snap::raw::decompress_len(raw).map_err(damaged)?;
+    let damaged = |message| PushError::Coding { coding: ContentEncoding::Snappy.as_str(), message };
+    let length = snap::raw::decompress_len(raw).map_err(|error| damaged(error.to_string()))?;
     if length > raw.len().saturating_mul(RATIO_MAX) {
-        let message = "its length is invalid".to_owned();
-        return Err(PushError::Coding { coding: ContentEncoding::Snappy.as_str(), message });
+        return Err(damaged("its length is invalid".to_owned()));
     }
     if length > bytes_max {
         return Err(too_large(bytes_max));
     }
     permit.grow(length)?;
-    snap::raw::Decoder::new().decompress_vec(raw).map_err(damaged)
+    snap::raw::Decoder::new().decompress_vec(raw).map_err(|error| damaged(error.to_string()))
 }
