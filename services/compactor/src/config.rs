@@ -1,5 +1,7 @@
 //! Settings of the compactor.
 
+use std::time::Duration;
+
 use clew_engine::SearchPlan;
 use clew_model::TenantId;
 use clew_model::logs::TraceLogCap;
@@ -152,30 +154,23 @@ impl CompactorConfig {
         let invalid = |key: &str, value: String, allowed: &str| {
             Some(format!("compactor.{key}: invalid value {value}: use {allowed}"))
         };
-        if !(1..=64).contains(&self.jobs_max) {
-            return invalid("jobs_max", self.jobs_max.to_string(), "1 to 64");
-        }
-        if !(0.01..=1.0).contains(&self.cpu_share) {
-            return invalid("cpu_share", self.cpu_share.to_string(), "0.01 to 1");
-        }
-        if !(2..=256).contains(&self.fan_in) {
-            return invalid("fan_in", self.fan_in.to_string(), "2 to 256");
-        }
-        if !(1..=8).contains(&self.levels) {
-            return invalid("levels", self.levels.to_string(), "1 to 8");
-        }
-        if !(1..=19).contains(&self.zstd_level) {
-            return invalid("zstd_level", self.zstd_level.to_string(), "1 to 19");
-        }
-        if self.block_spans_max == 0 || self.block_spans_max > 1 << 28 {
-            return invalid("block_spans_max", self.block_spans_max.to_string(), "1 to 268435456");
-        }
-        if self.sampling.traces_per_hour_min > 1_000 {
-            let given = self.sampling.traces_per_hour_min.to_string();
-            return invalid("sampling.traces_per_hour_min", given, "0 to 1000");
-        }
-        if self.sampling.rare_kinds_max == 0 {
-            return invalid("sampling.rare_kinds_max", 0.to_string(), "1 or more");
+        let SamplingConfig { traces_per_hour_min: traces_min, rare_kinds_max: kinds_max, .. } =
+            self.sampling;
+        let spans_max = self.block_spans_max;
+        let numbers: [(&str, &dyn ToString, bool, &str); 8] = [
+            ("jobs_max", &self.jobs_max, (1..=64).contains(&self.jobs_max), "1 to 64"),
+            ("cpu_share", &self.cpu_share, (0.01..=1.0).contains(&self.cpu_share), "0.01 to 1"),
+            ("fan_in", &self.fan_in, (2..=256).contains(&self.fan_in), "2 to 256"),
+            ("levels", &self.levels, (1..=8).contains(&self.levels), "1 to 8"),
+            ("zstd_level", &self.zstd_level, (1..=19).contains(&self.zstd_level), "1 to 19"),
+            ("block_spans_max", &spans_max, (1..=1 << 28).contains(&spans_max), "1 to 268435456"),
+            ("sampling.traces_per_hour_min", &traces_min, traces_min <= 1_000, "0 to 1000"),
+            ("sampling.rare_kinds_max", &kinds_max, kinds_max > 0, "1 or more"),
+        ];
+        for (key, value, is_valid, allowed) in numbers {
+            if !is_valid {
+                return invalid(key, value.to_string(), allowed);
+            }
         }
         if let Err(reason) = self.rules() {
             return Some(format!("compactor.sampling.rules: {reason}"));
@@ -197,11 +192,8 @@ impl CompactorConfig {
             ("window", self.window),
             ("orphan_interval", self.orphan_interval),
         ];
-        let zero = times.iter().find(|(_, span)| span.0.is_zero());
-        if let Some((key, span)) = zero {
-            return invalid(key, span.to_string(), "more than 0s");
-        }
-        None
+        let (key, span) = times.iter().find(|(_, span)| span.0.is_zero())?;
+        invalid(key, span.to_string(), "more than 0s")
     }
 
     /// Parses the sampling rules.
@@ -231,12 +223,7 @@ impl CompactorConfig {
         let rules = self.rules().unwrap_or_default();
         let ages = |tenant: Option<&TenantId>| SamplingAges {
             tenant: tenant.map(ToString::to_string).unwrap_or_default(),
-            ages: rules
-                .declared_for(tenant)
-                .ages()
-                .into_iter()
-                .map(|age| nanos(HumanDuration(age)))
-                .collect(),
+            ages: rules.declared_for(tenant).ages().into_iter().map(nanos).collect(),
         };
         let own = rules.tenants();
         let sampling = std::iter::once(None).chain(own.iter().map(Some)).map(ages);
@@ -244,22 +231,22 @@ impl CompactorConfig {
             fan_in: self.fan_in,
             input_bytes_max: self.input_bytes_max.0,
             levels: self.levels,
-            window: nanos(self.window),
-            settle: nanos(self.settle),
+            window: nanos(self.window.0),
+            settle: nanos(self.settle.0),
             own_object_bytes: self.own_object_bytes.0,
-            retention_age: nanos(self.retention.age),
+            retention_age: nanos(self.retention.age.0),
             retention_bytes: self.retention.bytes.0,
-            retention_rollups: Some(nanos(self.retention.rollups)),
+            retention_rollups: Some(nanos(self.retention.rollups.0)),
             sampling: sampling.filter(|_| !rules.is_empty()).collect(),
-            deletion_delay: nanos(self.deletion_delay),
-            grace: nanos(self.grace),
-            horizon: nanos(self.trace_horizon),
+            deletion_delay: nanos(self.deletion_delay.0),
+            grace: nanos(self.grace.0),
+            horizon: nanos(self.trace_horizon.0),
         }
     }
 }
 
-pub(crate) fn nanos(span: HumanDuration) -> u64 {
-    u64::try_from(span.0.as_nanos()).unwrap_or(u64::MAX)
+pub(crate) fn nanos(duration: Duration) -> u64 {
+    u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
 }
 
 #[cfg(test)]

@@ -2,7 +2,7 @@
 
 use clew_block::CompactionMeta;
 use clew_bucket::Bucket;
-use clew_catalog::{FeatureLevel, Generation};
+use clew_catalog::{Generation, Topology};
 use clew_cluster_client::ShardClient;
 use clew_model::semconv::CountingRules;
 use clew_rollup::{Rollup, RollupOptions, RollupSelection};
@@ -33,8 +33,8 @@ pub(crate) struct MergeContext<'a> {
     pub(crate) orphan_logs: &'a OrphanLogs,
     /// The metadata for all blocks that the job writes.
     pub(crate) compaction_meta: &'a CompactionMeta,
-    /// The level of the cluster, as far as this node knew it when the job began.
-    pub(crate) feature_level: FeatureLevel,
+    /// The cluster, as far as this node knew it when the job began.
+    pub(crate) topology: &'a Topology,
 }
 
 impl MergeContext<'_> {
@@ -44,7 +44,7 @@ impl MergeContext<'_> {
         let of_inputs = inputs.iter().filter_map(|input| input.rules);
         self.config
             .rollups
-            .with_rules(of_inputs.fold(self.feature_level.counting_rules(), Ord::max))
+            .with_rules(of_inputs.fold(self.topology.feature_level.counting_rules(), Ord::max))
     }
 
     /// The usage of some inputs, which their spans do not tell.

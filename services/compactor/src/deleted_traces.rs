@@ -18,3 +18,8 @@ pub(crate) fn deleted_traces(spec: &JobSpec, tenant: &TenantId, input: ObjectKey
     deleted_traces.dedup_by_key(|(id, _)| *id);
     deleted_traces
 }
+
+/// The deletion that removes a trace, if any.
+pub(crate) fn find_deletion(deleted: &DeletedTraces, trace: &TraceId) -> Option<DeletionId> {
+    deleted.binary_search_by_key(trace, |(id, _)| *id).ok().map(|at| deleted[at].1)
+}

@@ -9,8 +9,8 @@ use clew_block::{CompactionMeta, ShardLogRange};
 use clew_bucket::{Bucket, BucketError};
 use clew_catalog::{
     AbandonJob, CommitJob, DeletionCounts, DeletionId, FAILURE_COUNT_MAX, FAILURE_WEIGHT_ERROR,
-    Incarnation, InputFailure, JobOutcome, JobSpec, ObjectKey, ObjectMeta, ROLLUP_LEVEL, RenewJob,
-    RequestId, SharedTopology, TenantBlock,
+    Incarnation, InputFailure, JobOutcome, JobSpec, ObjectMeta, ROLLUP_LEVEL, RenewJob, RequestId,
+    SharedTopology, TenantBlock,
 };
 use clew_model::{ErrorKind, TenantId, UnixNanos};
 use clew_runtime::{Backoff, StopToken};
@@ -22,8 +22,6 @@ use crate::orphan_logs::OrphanLogs;
 use crate::output::OutputWriter;
 use crate::pages::InputBlock;
 use crate::rollups::keep_rollups;
-use crate::sampling::TenantSampler;
-use crate::split_flags::SplitTraceDetector;
 use crate::{CompactorError, crash_point};
 
 /// The delay between attempts to reach the metastore.
@@ -38,13 +36,6 @@ const TRANSIENT_FAILURES_MAX: u32 = 1_000;
 
 /// Expired spans wait at least this long for a job that keeps their rollups.
 const ROLLUP_WAIT_MIN: Duration = Duration::from_secs(3_600);
-
-/// The result of a job, before it is committed.
-struct JobOutput {
-    outputs: Vec<ObjectMeta>,
-    kept: Vec<ObjectKey>,
-    removed: Vec<DeletionCounts>,
-}
 
 impl CompactionWorker {
     /// Runs a job until the catalog knows the result or the lease expires. Returns whether it
@@ -145,21 +136,12 @@ impl CompactionWorker {
         self.flush_head(spec).await?;
         let topology = self.topology.borrow().clone();
         let orphans = Box::pin(self.find_orphan_logs(spec, &topology)).await?;
-        let JobOutput { outputs, kept, removed } =
-            self.build_outputs(spec, request, &topology, &orphans).await?;
+        let commit = self.build_outputs(spec, request, &topology, &orphans).await?;
+        let CommitJob { outputs, kept, .. } = &commit;
         let (objects, bytes) = (outputs.len(), outputs.iter().map(|o| o.size).sum::<u64>());
         let spans: u64 = outputs.iter().map(ObjectMeta::spans).sum();
         let replaced = spec.inputs.iter().filter(|input| !kept.contains(&input.key));
         let replaced: Vec<u64> = replaced.map(|input| input.size).collect();
-        let sampled = if spec.level == ROLLUP_LEVEL { Duration::ZERO } else { spec.age };
-        let commit = CommitJob {
-            job: spec.job,
-            outputs,
-            kept,
-            removed,
-            sampled,
-            orphan_check: orphans.check,
-        };
         crash_point("compact::made");
         self.commit(commit).await?;
         crash_point("compact::committed");
@@ -189,7 +171,7 @@ impl CompactionWorker {
         request: RequestId,
         topology: &SharedTopology,
         orphan_logs: &OrphanLogs,
-    ) -> Result<JobOutput, CompactorError> {
+    ) -> Result<CommitJob, CompactorError> {
         let mut kept = Vec::new();
         // An object that stays on its level is only checked because something in it may have to be
         // deleted.
@@ -222,26 +204,28 @@ impl CompactionWorker {
             splits: &self.splits,
             orphan_logs,
             compaction_meta: &compaction_meta,
-            feature_level: topology.feature_level,
+            topology,
         };
         let mut removed = BTreeMap::new();
         let mut output = OutputWriter::new(&context, spec);
         let mut current = Cow::Borrowed(spec);
         for tenant_spec in &spec.tenants {
             if spec.level == ROLLUP_LEVEL {
-                keep_rollups(&context, spec, topology, tenant_spec, &inputs, &mut output).await?;
+                keep_rollups(&context, spec, tenant_spec, &inputs, &mut output).await?;
                 continue;
             }
             let (tenant, output, removed) = (&tenant_spec.tenant, &mut output, &mut removed);
             while let Err(error) =
-                merge_tenant(&context, &current, topology, tenant, &inputs, output, removed).await
+                merge_tenant(&context, &current, tenant, &inputs, output, removed).await
             {
                 let CompactorError::Contended { object } = error else { return Err(error) };
                 current = Cow::Owned(self.wait_for_earlier_job(spec, request, object).await?);
             }
         }
         let outputs = output.finish().await?;
-        Ok(JobOutput { outputs, kept, removed: removed.into_values().collect() })
+        let sampled = if spec.level == ROLLUP_LEVEL { Duration::ZERO } else { spec.age };
+        let (removed, orphan_check) = (removed.into_values().collect(), orphan_logs.check);
+        Ok(CommitJob { job: spec.job, outputs, kept, removed, sampled, orphan_check })
     }
 
     /// Whether rules may remove traces of an object now.
@@ -367,7 +351,6 @@ async fn compaction_meta(
 async fn merge_tenant(
     context: &MergeContext<'_>,
     spec: &JobSpec,
-    topology: &SharedTopology,
     tenant: &TenantId,
     inputs: &[&Arc<ObjectMeta>],
     output: &mut OutputWriter<'_>,
@@ -379,14 +362,7 @@ async fn merge_tenant(
     if opened.is_empty() {
         return Ok(());
     }
-    let split_detector = SplitTraceDetector::load(context, spec, tenant, &opened).await?;
-    let sampling =
-        Box::pin(TenantSampler::prepare(context, spec, topology, tenant_spec, &opened)).await?;
-    let logs = InputBlock::open_logs(context.bucket, &opened).await?;
-    let usage = context.read_usage(&opened).await?;
-    let mut merge =
-        TenantMerge::new(context, spec, tenant_spec, opened, logs, split_detector, sampling)?
-            .with_usage(usage);
+    let mut merge = TenantMerge::open(context, spec, tenant_spec, opened).await?;
     while let Some(block) = Box::pin(merge.next(context, removed)).await? {
         output.put(tenant_spec, block).await?;
     }

@@ -10,7 +10,7 @@ use clew_model::{TenantId, TraceId, inject_bug};
 
 use crate::CompactorError;
 use crate::context::MergeContext;
-use crate::deleted_traces::{DeletedTraces, deleted_traces};
+use crate::deleted_traces::{DeletedTraces, deleted_traces, find_deletion};
 use crate::metrics::CompactorMetrics;
 use crate::orphan_logs::{OrphanCause, OrphanTraces};
 use crate::pages::{InputBlock, StoredPage, corrupt_input_at};
@@ -48,7 +48,7 @@ impl LogMerge {
             deleted: inputs.iter().map(deleted).collect(),
             orphans: context.orphan_logs.traces.get(tenant).cloned().unwrap_or_default(),
             records_max: context.config.log_cap.0 as usize,
-            marks_dropped: context.feature_level >= FeatureLevel::DROPPED_LOG_MARKS,
+            marks_dropped: context.topology.feature_level >= FeatureLevel::DROPPED_LOG_MARKS,
             next: None,
             dropped: BTreeMap::new(),
         }
@@ -65,7 +65,7 @@ impl LogMerge {
         let (deleted, dropped) =
             (&self.deleted[input], self.dropped.entry("deletion").or_default());
         let keep = |trace: &TraceId, records: usize| {
-            let is_deleted = deleted.binary_search_by_key(trace, |(id, _)| *id).is_ok();
+            let is_deleted = find_deletion(deleted, trace).is_some();
             *dropped += if is_deleted { records } else { 0 };
             !is_deleted
         };

@@ -20,7 +20,7 @@ use futures::future::try_join_all;
 use crate::CompactorError;
 use crate::context::MergeContext;
 use crate::deleted_names::{deleted_names, erase_absent_keys};
-use crate::deleted_traces::{DeletedTraces, deleted_traces};
+use crate::deleted_traces::{DeletedTraces, deleted_traces, find_deletion};
 use crate::log_merge::LogMerge;
 use crate::metrics::CompactorMetrics;
 use crate::pages::{InputBlock, StoredPage, corrupt_input_at};
@@ -83,16 +83,18 @@ enum MergeYield {
 }
 
 impl TenantMerge {
-    pub(crate) fn new(
+    pub(crate) async fn open(
         context: &MergeContext<'_>,
         spec: &JobSpec,
         tenant_spec: &TenantJobSpec,
         mut inputs: Vec<InputBlock>,
-        logs: Vec<InputBlock>,
-        split_detector: SplitTraceDetector,
-        sampling: Option<Box<TenantSampler>>,
     ) -> Result<TenantMerge, CompactorError> {
         let tenant = tenant_spec.tenant.clone();
+        let split_detector = SplitTraceDetector::load(context, spec, &tenant, &inputs).await?;
+        let sampling =
+            Box::pin(TenantSampler::prepare(context, spec, tenant_spec, &inputs)).await?;
+        let logs = InputBlock::open_logs(context.bucket, &inputs).await?;
+        let usage = context.read_usage(&inputs).await?;
         let (config, is_sampled) = (context.config, sampling.is_some());
         let rollup = context.rollup_options(&inputs);
         // Only checkpoints need to know.
@@ -144,13 +146,9 @@ impl TenantMerge {
             meta,
             deleted_names,
             deletes_traces,
-            usage: Rollup::default(),
+            usage,
             parts: 0,
         })
-    }
-
-    pub(crate) fn with_usage(self, usage: Rollup) -> TenantMerge {
-        TenantMerge { usage, ..self }
     }
 
     /// The next finished block; `None` at the end.
@@ -296,11 +294,10 @@ impl MergeState {
         let Some(block) = self.merge.block(request.input) else { return Ok(()) };
         let page = block.page(request.page, &stored.packed, &stored.columns);
         let page = page.map_err(|error| self.damaged(request.input, error))?;
-        let excluded = self.excluded.get(request.input).map(Vec::as_slice).unwrap_or_default();
+        let excluded = &self.excluded[request.input];
         if let Some(sampling) = &mut self.sampling {
             let ids = page.traces().map(|(id, _)| id);
-            let is_deleted = |id: &TraceId| excluded.binary_search_by(|(e, _)| e.cmp(id)).is_ok();
-            for id in ids.filter(is_deleted) {
+            for id in ids.filter(|id| find_deletion(excluded, id).is_some()) {
                 let fragment = page.trace(&id, block.records());
                 let fragment = fragment
                     .map_err(|error| corrupt_input_at(&self.objects, request.input, error))?;
@@ -309,11 +306,8 @@ impl MergeState {
         }
         let removed = &mut self.counts.removed;
         let supplied = self.merge.supply(request.input, page, |trace, spans| {
-            let found = excluded.binary_search_by(|(id, _)| id.cmp(trace));
-            let Some((_, deletion)) = found.ok().and_then(|at| excluded.get(at)) else {
-                return true;
-            };
-            let sums = removed.entry(*deletion).or_default();
+            let Some(deletion) = find_deletion(excluded, trace) else { return true };
+            let sums = removed.entry(deletion).or_default();
             sums.0 += 1;
             sums.1 += spans as u64;
             false

@@ -14,6 +14,7 @@ use clew_proto::metastore::v1::{
 use clew_runtime::Clock;
 
 use crate::CompactorError;
+use crate::config::nanos;
 
 #[derive(Debug, Clone)]
 pub(crate) struct CompactionClient {
@@ -64,7 +65,7 @@ impl CompactionClient {
         grace: Duration,
         max: u32,
     ) -> Result<Vec<String>, CompactorError> {
-        let grace = u64::try_from(grace.as_nanos()).unwrap_or(u64::MAX);
+        let grace = nanos(grace);
         let mut client = self.jobs.clone();
         Ok(self.catalog.call(client.garbage(GarbageRequest { grace, max })).await?.objects)
     }

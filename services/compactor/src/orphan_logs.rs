@@ -257,7 +257,7 @@ impl SpanSearch<'_> {
                     if removed.contains(id) {
                         *cause = OrphanCause::Sampled;
                     }
-                    if input.entry.may_hold(id) && input.block.filter().contains(id) {
+                    if input.may_hold(id) {
                         candidates.push(*id);
                     }
                 }

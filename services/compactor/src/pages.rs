@@ -5,11 +5,13 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use clew_block::{Block, BlockError, BlockIdentity, RemovedTraces, SectionKind, TraceTable};
+use clew_block::{
+    Block, BlockError, BlockIdentity, PageEntry, RemovedTraces, SectionKind, TraceTable,
+};
 use clew_bucket::{Bucket, BucketError};
 use clew_catalog::{ObjectKey, ObjectMeta, TenantBlock};
 use clew_model::semconv::CountingRules;
-use clew_model::{TenantId, TimeInterval};
+use clew_model::{TenantId, TimeInterval, TraceId};
 use clew_rollup::{DIRECTORY_READ_BYTES, Rollup, RollupDirectory, RollupOptions, RollupSelection};
 use futures::future::try_join_all;
 
@@ -27,10 +29,11 @@ pub(crate) struct InputBlock {
     pub(crate) block: Block,
     /// The rules of its rollup, if it has one. Only [`InputBlock::open_all`] reads them.
     pub(crate) rules: Option<CountingRules>,
-    /// Pages that were read ahead: index, packed spans, columns.
-    ahead: VecDeque<(usize, Bytes, Bytes)>,
+    /// Pages that were read ahead, with their numbers.
+    ahead: VecDeque<(usize, StoredPage)>,
 }
 
+#[derive(Debug)]
 pub(crate) struct StoredPage {
     pub(crate) packed: Bytes,
     pub(crate) columns: Bytes,
@@ -71,6 +74,11 @@ impl InputBlock {
         self.block.footer().compaction_meta.is_downsampled
     }
 
+    /// Whether the block may have a trace, by its range of IDs and its filter.
+    pub(crate) fn may_hold(&self, id: &TraceId) -> bool {
+        self.entry.may_hold(id) && self.block.filter().contains(id)
+    }
+
     pub(crate) async fn trace_table(&self, bucket: &Bucket) -> Result<TraceTable, CompactorError> {
         let range = self.block.footer().section_range(SectionKind::Traces);
         let range = range.map_err(|error| damaged(self.object, error))?;
@@ -78,11 +86,28 @@ impl InputBlock {
         table.map_err(|error| damaged(self.object, error))
     }
 
-    async fn section(&self, bucket: &Bucket, range: Range<u64>) -> Result<Bytes, CompactorError> {
+    fn range_in_object(&self, range: &Range<u64>) -> Range<u64> {
         let offset = self.entry.offset;
-        let range = offset.saturating_add(range.start)..offset.saturating_add(range.end);
-        let bytes = bucket.get_range(&self.object.to_string(), range).await;
+        offset.saturating_add(range.start)..offset.saturating_add(range.end)
+    }
+
+    async fn section(&self, bucket: &Bucket, range: Range<u64>) -> Result<Bytes, CompactorError> {
+        let bytes = bucket.get_range(&self.object.to_string(), self.range_in_object(&range)).await;
         bytes.map_err(|error| input_error(self.object, error))
+    }
+
+    /// Reads some pages with one call.
+    pub(crate) async fn read_pages(
+        &self,
+        bucket: &Bucket,
+        entries: &[&PageEntry],
+    ) -> Result<Vec<StoredPage>, CompactorError> {
+        let ranges = entries.iter().flat_map(|entry| [&entry.bytes, &entry.columns]);
+        let ranges = Vec::from_iter(ranges.map(|range| self.range_in_object(range)));
+        let read = bucket.get_ranges(&self.object.to_string(), &ranges).await;
+        let read = read.map_err(|error| input_error(self.object, error))?;
+        let pairs = read.as_chunks::<2>().0.iter().cloned();
+        Ok(pairs.map(|[packed, columns]| StoredPage { packed, columns }).collect())
     }
 
     /// Opens the blocks that a tenant has in some objects, in order to replace them.
@@ -115,10 +140,7 @@ impl InputBlock {
 
     /// The time range of some blocks together.
     pub(crate) fn period_of_all(inputs: &[InputBlock]) -> TimeInterval {
-        let periods = inputs.iter().map(|InputBlock { entry, .. }| TimeInterval {
-            start: entry.min_time.0,
-            end: entry.max_time.0,
-        });
+        let periods = inputs.iter().map(|input| block_period(&input.entry));
         periods.fold(TimeInterval::default(), TimeInterval::covering)
     }
 
@@ -177,9 +199,9 @@ impl InputBlock {
         number: usize,
     ) -> Result<StoredPage, CompactorError> {
         loop {
-            while let Some((at, packed, columns)) = self.ahead.pop_front() {
+            while let Some((at, page)) = self.ahead.pop_front() {
                 if at == number {
-                    return Ok(StoredPage { packed, columns });
+                    return Ok(page);
                 }
             }
             self.read_ahead(bucket, number).await?;
@@ -191,27 +213,25 @@ impl InputBlock {
 
     async fn read_ahead(&mut self, bucket: &Bucket, from: usize) -> Result<(), CompactorError> {
         let entries = self.block.pages().entries();
-        let mut ranges = Vec::new();
+        let mut wanted = Vec::new();
         let mut bytes = 0;
         for entry in entries.iter().skip(from) {
             let length =
                 entry.bytes.end - entry.bytes.start + entry.columns.end - entry.columns.start;
-            if !ranges.is_empty() && bytes + length > READ_AHEAD_BYTES {
+            if !wanted.is_empty() && bytes + length > READ_AHEAD_BYTES {
                 break;
             }
             bytes += length;
-            let offset = self.entry.offset;
-            ranges.push(offset + entry.bytes.start..offset + entry.bytes.end);
-            ranges.push(offset + entry.columns.start..offset + entry.columns.end);
+            wanted.push(entry);
         }
-        let read = bucket.get_ranges(&self.object.to_string(), &ranges).await;
-        let read = read.map_err(|error| input_error(self.object, error))?;
-        let (pairs, _) = read.as_chunks::<2>();
-        for (number, [packed, columns]) in (from..).zip(pairs) {
-            self.ahead.push_back((number, packed.clone(), columns.clone()));
-        }
+        let pages = self.read_pages(bucket, &wanted).await?;
+        self.ahead.extend((from..).zip(pages));
         Ok(())
     }
+}
+
+pub(crate) fn block_period(entry: &TenantBlock) -> TimeInterval {
+    TimeInterval { start: entry.min_time.0, end: entry.max_time.0 }
 }
 
 /// The identity that the block's footer must have, according to the catalog.
@@ -224,7 +244,7 @@ pub fn block_identity(object: ObjectKey, entry: &TenantBlock) -> BlockIdentity<'
 }
 
 /// Blames the input for a missing or short object, and the bucket for any other error.
-pub(crate) fn input_error(object: ObjectKey, error: BucketError) -> CompactorError {
+fn input_error(object: ObjectKey, error: BucketError) -> CompactorError {
     match error {
         BucketError::NotFound { .. } | BucketError::TooShort { .. } => damaged(object, error),
         error => CompactorError::Bucket(error),

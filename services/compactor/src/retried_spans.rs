@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use clew_block::BlockError;
-use clew_catalog::{JobSpec, Topology};
+use clew_catalog::JobSpec;
 use clew_engine::count_trace;
 use clew_model::{TenantId, Trace, TraceId};
 use clew_ring::ShardId;
@@ -41,7 +41,6 @@ struct TraceFragments {
 pub(crate) async fn count_retries_once(
     context: &MergeContext<'_>,
     spec: &JobSpec,
-    topology: &Topology,
     tenant: &TenantId,
     expired: &[CountedBlock],
     mut sum: Box<RollupAccumulator>,
@@ -49,7 +48,7 @@ pub(crate) async fn count_retries_once(
     let marked = expired.iter().flat_map(|block| block.input.block.split_ids().ids());
     let mut ids = BTreeSet::from_iter(marked.copied());
     // The copy in a fallback shard has the mark even if it came first. That in the home then has none.
-    let mut homes = find_homes(context, topology, tenant, ids.clone()).await?;
+    let mut homes = find_homes(context, tenant, ids.clone()).await?;
     homes.insert(spec.shard);
     let mut later = Vec::new();
     for object in spec.around.iter().flatten() {
@@ -94,11 +93,10 @@ pub(crate) async fn count_retries_once(
 /// The home shards of the traces, under any generation of the shard map.
 async fn find_homes(
     context: &MergeContext<'_>,
-    topology: &Topology,
     tenant: &TenantId,
     ids: BTreeSet<TraceId>,
 ) -> Result<BTreeSet<ShardId>, CompactorError> {
-    let rings = context.rings.for_tenant(&topology.generations, tenant);
+    let rings = context.rings.for_tenant(&context.topology.generations, tenant);
     context
         .throttle
         .compute(move || {
@@ -112,7 +110,7 @@ async fn find_homes(
 }
 
 fn may_hold(input: &InputBlock, id: &TraceId) -> bool {
-    input.entry.spans > 0 && input.entry.may_hold(id) && input.block.filter().contains(id)
+    input.entry.spans > 0 && input.may_hold(id)
 }
 
 /// A later block that is damaged will not count its spans, and must not hold up the job.

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use clew_block::{BlockError, BlockMeta, BlockOrigin, write_rollup};
-use clew_catalog::{JobSpec, ObjectMeta, TenantJobSpec, Topology};
+use clew_catalog::{JobSpec, ObjectMeta, TenantJobSpec};
 use clew_model::{TimeInterval, Trace};
 use clew_rollup::{RollupSelection, SeriesFamily};
 
@@ -29,7 +29,6 @@ pub(crate) const HOURLY: RollupSelection = {
 pub(crate) async fn keep_rollups(
     context: &MergeContext<'_>,
     spec: &JobSpec,
-    topology: &Topology,
     tenant_spec: &TenantJobSpec,
     inputs: &[&Arc<ObjectMeta>],
     output: &mut OutputWriter<'_>,
@@ -56,8 +55,7 @@ pub(crate) async fn keep_rollups(
         };
         counted.push(CountedBlock { input, options });
     }
-    let mut sum =
-        Box::pin(count_retries_once(context, spec, topology, tenant, &counted, sum)).await?;
+    let mut sum = Box::pin(count_retries_once(context, spec, tenant, &counted, sum)).await?;
     let meta = BlockMeta {
         tenant: tenant.clone(),
         origin: BlockOrigin { shard: u64::from(spec.shard.0), ..BlockOrigin::default() },

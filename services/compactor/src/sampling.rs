@@ -25,7 +25,7 @@ mod traces;
 use std::collections::BTreeMap;
 
 use clew_block::{BlockError, MergedTrace, RemovedTraces};
-use clew_catalog::{JobSpec, SharedTopology, TenantJobSpec};
+use clew_catalog::{JobSpec, TenantJobSpec};
 use clew_sampling::TenantSamplingRules;
 
 use self::decisions::{SamplingOutcome, TraceDecision, decide};
@@ -81,7 +81,6 @@ impl TenantSampler {
     pub(crate) async fn prepare(
         context: &MergeContext<'_>,
         spec: &JobSpec,
-        topology: &SharedTopology,
         tenant_spec: &TenantJobSpec,
         inputs: &[InputBlock],
     ) -> Result<Option<Box<TenantSampler>>, CompactorError> {
@@ -100,16 +99,8 @@ impl TenantSampler {
         let mut split = SplitTraceCounts::default();
         if is_due {
             let (rules, removed) = (&rules, &removed);
-            let job = TenantJob {
-                context,
-                spec,
-                topology,
-                tenant_spec,
-                rules,
-                bytes_per_day,
-                inputs,
-                removed,
-            };
+            let job =
+                TenantJob { context, spec, tenant_spec, rules, bytes_per_day, inputs, removed };
             match Box::pin(decide(&job, traces)).await? {
                 Some(decided) => (decisions, split) = decided,
                 None => {

@@ -11,7 +11,6 @@ use std::ops::Range;
 use clew_catalog::ObjectMeta;
 use clew_model::TimeInterval;
 use clew_model::time::DAY_NANOS;
-use clew_runtime::units::HumanDuration;
 use clew_sampling::DailyUsage;
 
 use super::tenant_job::TenantJob;
@@ -41,7 +40,7 @@ impl BlockUsage {
     ) -> BlockUsage {
         let entry = &input.entry;
         let length = entry.max_time.0.saturating_sub(entry.min_time.0);
-        let (length, end) = (length.min(nanos(job.context.config.window)), object.data_at.0);
+        let (length, end) = (length.min(nanos(job.context.config.window.0)), object.data_at.0);
         BlockUsage {
             arrival: TimeInterval { start: end.saturating_sub(length), end },
             traces: entry.traces.saturating_add(removed_traces as u64),
@@ -71,7 +70,7 @@ pub(super) fn allot_spans(job: &TenantJob<'_>, others: &[BlockUsage]) -> f64 {
     }
     let arrival =
         inputs.iter().fold(TimeInterval::default(), |all, input| all.covering(input.arrival));
-    let now = arrival.end.saturating_add(nanos(HumanDuration(job.spec.age)));
+    let now = arrival.end.saturating_add(nanos(job.spec.age));
     let end = now.min(arrival.start.midpoint(arrival.end).saturating_add(DAY_NANOS / 2));
     let day = TimeInterval { start: end.saturating_sub(DAY_NANOS), end };
     let mut usage = DailyUsage::default();

@@ -11,7 +11,7 @@ use super::budget::allot_spans;
 use super::fetch::fetch_fragments;
 use super::logs::{fetch_logs, open_log_blocks};
 use super::neighbours::{NeighbourFindings, search_neighbours};
-use super::rule_evaluator::{AgeRules, RuleVerdict};
+use super::rule_evaluator::{RuleEvaluator, RuleVerdict};
 use super::split_traces::{SplitTraceCounts, count_split_traces};
 use super::tenant_job::TenantJob;
 use super::traces::{RootNames, TraceRecord, TraceStatus};
@@ -98,7 +98,7 @@ async fn find_rules(
     neighbours: &NeighbourFindings,
     traces: Vec<TraceRecord>,
 ) -> Result<(Vec<TraceRecord>, Vec<RuleVerdict>), CompactorError> {
-    let evaluator = Arc::new(AgeRules::new(job.rules.clone(), job.spec.age));
+    let evaluator = Arc::new(RuleEvaluator::new(job.rules, job.spec.age));
     let by_records = {
         let evaluator = Arc::clone(&evaluator);
         move || {

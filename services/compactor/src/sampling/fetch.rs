@@ -1,13 +1,11 @@
 //! Reads the spans of some traces from a block, without going through all of its pages.
 
-use std::ops::Range;
-
 use clew_block::BlockError;
 use clew_model::{Trace, TraceId};
 
 use crate::CompactorError;
 use crate::context::MergeContext;
-use crate::pages::{InputBlock, damaged, input_error};
+use crate::pages::{InputBlock, damaged};
 
 /// Pages that are read with one call.
 const PAGES_AT_ONCE: usize = 16;
@@ -23,8 +21,7 @@ pub(crate) async fn fetch_fragments(
 ) -> Result<Vec<Trace>, CompactorError> {
     let directory = input.block.pages();
     let mut wanted: Vec<(usize, Vec<TraceId>)> = Vec::new();
-    for id in ids.iter().filter(|id| input.entry.may_hold(id) && input.block.filter().contains(id))
-    {
+    for id in ids.iter().filter(|id| input.may_hold(id)) {
         for page in directory.pages_for_trace(id) {
             match wanted.last_mut() {
                 Some((last, ids)) if *last == page => ids.push(*id),
@@ -32,22 +29,15 @@ pub(crate) async fn fetch_fragments(
             }
         }
     }
-    let offset = input.entry.offset;
-    let in_object =
-        |at: &Range<u64>| offset.saturating_add(at.start)..offset.saturating_add(at.end);
     let mut parts = Vec::new();
     for pages in wanted.chunks(PAGES_AT_ONCE) {
         let entries = pages.iter().filter_map(|(page, _)| directory.entries().get(*page));
-        let ranges: Vec<Range<u64>> = entries
-            .flat_map(|entry| [in_object(&entry.bytes), in_object(&entry.columns)])
-            .collect();
-        let stored = context.bucket.get_ranges(&input.object.to_string(), &ranges).await;
-        let stored = stored.map_err(|error| input_error(input.object, error))?;
+        let stored = input.read_pages(context.bucket, &Vec::from_iter(entries)).await?;
         let (block, pages) = (input.block.clone(), pages.to_vec());
         let decode = move || {
             let mut parts = Vec::new();
-            for ((page, ids), [packed, columns]) in pages.iter().zip(stored.as_chunks::<2>().0) {
-                let page = block.page(*page, packed, columns)?;
+            for ((page, ids), stored) in pages.iter().zip(&stored) {
+                let page = block.page(*page, &stored.packed, &stored.columns)?;
                 if ids.len() > LOOKUPS_MAX {
                     let all = page.all_traces(block.records())?.into_iter();
                     parts.extend(all.filter(|part| ids.binary_search(&part.id).is_ok()));

@@ -9,7 +9,6 @@ use std::sync::Arc;
 use clew_block::RemovedTraces;
 use clew_catalog::{ObjectKey, ObjectMeta, TenantBlock};
 use clew_model::{TimeInterval, TraceId, UnixNanos, inject_bug};
-use clew_runtime::units::HumanDuration;
 use futures::future::try_join_all;
 
 use super::budget::BlockUsage;
@@ -19,7 +18,7 @@ use super::tenant_job::TenantJob;
 use super::traces::{RootNames, TraceRecord, TraceStatus, find_mut};
 use crate::CompactorError;
 use crate::config::nanos;
-use crate::pages::InputBlock;
+use crate::pages::{InputBlock, block_period};
 
 /// Blocks that are opened at the same time.
 const READS_AT_ONCE: usize = 8;
@@ -76,8 +75,7 @@ pub(super) async fn search_neighbours(
     let blocks: Vec<(&ObjectMeta, &TenantBlock)> = with_block.collect();
     let late = LateTraces::find(job, traces, &blocks);
     let search = NeighbourSearch { job, ids, homes, late };
-    let input_period = job.inputs.iter().map(|input| trace_period(&input.entry));
-    let input_period = input_period.fold(TimeInterval::default(), TimeInterval::covering);
+    let input_period = InputBlock::period_of_all(job.inputs);
     let (mut found, mut parts) = (NeighbourFindings::default(), Vec::new());
     let removed = job.removed.clone();
     search.follow_removals(removed, &search.ids, input_period, traces, &mut found).await?;
@@ -90,7 +88,7 @@ pub(super) async fn search_neighbours(
             if object.shard() == job.spec.shard {
                 found.usage.push(BlockUsage::new(job, object, &input, removed.len(), is_pending));
             }
-            let period = trace_period(&input.entry);
+            let period = block_period(&input.entry);
             search.follow_removals(removed, &wanted, period, traces, &mut found).await?;
             if parts.len() > count {
                 let following =
@@ -253,7 +251,7 @@ impl LateTraces {
         // Clocks may be off by a part of the lowest age, or altogether.
         let first = job.rules.ages().first().copied().unwrap_or_default();
         let arrived = job.context.compaction_meta.arrived;
-        let in_time = arrived.saturating_sub(nanos(HumanDuration(first / 2)))..=arrived;
+        let in_time = arrived.saturating_sub(nanos(first / 2))..=arrived;
         let late = || traces.iter().filter(|trace| !in_time.contains(&trace.period.start));
         let period = late().fold(TimeInterval::default(), |all, trace| all.covering(trace.period));
         let may_be_sampled = |(object, _): &&(&ObjectMeta, &TenantBlock)| {
@@ -264,7 +262,7 @@ impl LateTraces {
         };
         let mut thinned: Vec<_> = blocks.iter().filter(may_be_sampled).collect();
         if thinned.len() > LATE_BLOCKS_MAX {
-            thinned.retain(|(_, entry)| overlap(widen(job, period), trace_period(entry)));
+            thinned.retain(|(_, entry)| overlap(widen(job, period), block_period(entry)));
             thinned.truncate(LATE_BLOCKS_MAX);
         }
         let objects = thinned.into_iter().map(|(object, _)| object.key).collect();
@@ -277,13 +275,9 @@ impl LateTraces {
     }
 }
 
-fn trace_period(entry: &TenantBlock) -> TimeInterval {
-    TimeInterval { start: entry.min_time.0, end: entry.max_time.0 }
-}
-
 /// A period with the trace horizon before and after it.
 fn widen(job: &TenantJob<'_>, period: TimeInterval) -> TimeInterval {
-    let horizon = nanos(job.context.config.trace_horizon);
+    let horizon = nanos(job.context.config.trace_horizon.0);
     TimeInterval {
         start: period.start.saturating_sub(horizon),
         end: period.end.saturating_add(horizon),

@@ -61,7 +61,7 @@ fn rings_in_use(job: &TenantJob<'_>) -> Vec<TenantRing> {
     let oldest = objects.map(|object| object.data_at).min().unwrap_or_default();
     let overlap = job.context.config.window.0.saturating_add(SWITCH_MAX);
     let mut rings = Vec::new();
-    for generation in job.topology.generations.iter().rev() {
+    for generation in job.context.topology.generations.iter().rev() {
         let ring = job.context.rings.for_generation(&generation.map);
         rings.push(ring.tenant(&job.tenant_spec.tenant, generation.map.shards().len()));
         if oldest.since(generation.created_at) > overlap {

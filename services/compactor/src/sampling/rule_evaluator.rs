@@ -16,19 +16,47 @@ pub(super) enum RuleVerdict {
     Unknown,
 }
 
-/// The rules of a tenant for traces of one age.
-pub(super) struct AgeRules {
+/// Whether sampling keeps a trace.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SamplingDecision {
+    Keep,
+    Drop,
+    /// The trace is dropped if the budget requires it.
+    DependsOnBudget,
+}
+
+/// Applies the rules of a tenant to traces of one age.
+pub struct RuleEvaluator {
     rules: TenantSamplingRules,
     age: Duration,
     /// The query plan of each rule; `None` without a query, or if it cannot be planned.
     plans: Vec<Option<SearchPlan>>,
 }
 
-impl AgeRules {
-    pub(super) fn new(rules: TenantSamplingRules, age: Duration) -> AgeRules {
+impl RuleEvaluator {
+    /// The rules for traces of that age.
+    pub fn new(rules: &TenantSamplingRules, age: Duration) -> RuleEvaluator {
         let plans =
             rules.iter().map(|rule| SearchPlan::for_single_traces(rule.when.as_ref()?).ok());
-        AgeRules { plans: plans.collect(), rules, age }
+        RuleEvaluator { plans: plans.collect(), rules: rules.clone(), age }
+    }
+
+    /// The text of the rule that applies to a trace, if any, and its decision.
+    pub fn evaluate(&self, trace: &Trace) -> (Option<String>, SamplingDecision) {
+        let summary = trace.summary();
+        let facts = WholeTraceFacts::from_summary(&summary);
+        let RuleVerdict::Rule(rule) = self.evaluate_spans(&facts, trace) else {
+            return (None, SamplingDecision::Keep);
+        };
+        let Some(rule) = rule.and_then(|at| self.rules.get(at)) else {
+            return (None, SamplingDecision::Keep);
+        };
+        let decision = match rule.keep_ratio.keeps(TraceHash::from_trace_id(&trace.id)) {
+            _ if rule.is_budgeted => SamplingDecision::DependsOnBudget,
+            true => SamplingDecision::Keep,
+            false => SamplingDecision::Drop,
+        };
+        (Some(rule.text().to_owned()), decision)
     }
 
     /// Matches a whole trace without its spans, if that is possible.
@@ -54,42 +82,5 @@ impl AgeRules {
         let plan = self.plans.get(rule).and_then(Option::as_ref).ok_or(())?;
         let found = search_traces(std::slice::from_ref(trace), plan).map_err(drop)?;
         Ok(!found.traces.is_empty())
-    }
-}
-
-/// Whether sampling keeps a trace.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum SamplingDecision {
-    Keep,
-    Drop,
-    /// The trace is dropped if the budget requires it.
-    DependsOnBudget,
-}
-
-/// Applies the rules of a tenant to single traces of one age.
-pub struct RuleEvaluator(AgeRules);
-
-impl RuleEvaluator {
-    /// The rules for traces of that age.
-    pub fn new(rules: &TenantSamplingRules, age: Duration) -> RuleEvaluator {
-        RuleEvaluator(AgeRules::new(rules.clone(), age))
-    }
-
-    /// The text of the rule that applies to a trace, if any, and its decision.
-    pub fn evaluate(&self, trace: &Trace) -> (Option<String>, SamplingDecision) {
-        let summary = trace.summary();
-        let facts = WholeTraceFacts::from_summary(&summary);
-        let RuleVerdict::Rule(rule) = self.0.evaluate_spans(&facts, trace) else {
-            return (None, SamplingDecision::Keep);
-        };
-        let Some(rule) = rule.and_then(|at| self.0.rules.get(at)) else {
-            return (None, SamplingDecision::Keep);
-        };
-        let decision = match rule.keep_ratio.keeps(TraceHash::from_trace_id(&trace.id)) {
-            _ if rule.is_budgeted => SamplingDecision::DependsOnBudget,
-            true => SamplingDecision::Keep,
-            false => SamplingDecision::Drop,
-        };
-        (Some(rule.text().to_owned()), decision)
     }
 }

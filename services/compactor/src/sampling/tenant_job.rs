@@ -1,7 +1,7 @@
 //! The inputs of one tenant's sampling decisions.
 
 use clew_block::RemovedTraces;
-use clew_catalog::{JobSpec, SharedTopology, TenantJobSpec};
+use clew_catalog::{JobSpec, TenantJobSpec};
 use clew_sampling::TenantSamplingRules;
 
 use crate::context::MergeContext;
@@ -11,7 +11,6 @@ use crate::pages::InputBlock;
 pub(super) struct TenantJob<'a> {
     pub(super) context: &'a MergeContext<'a>,
     pub(super) spec: &'a JobSpec,
-    pub(super) topology: &'a SharedTopology,
     pub(super) tenant_spec: &'a TenantJobSpec,
     pub(super) rules: &'a TenantSamplingRules,
     pub(super) bytes_per_day: u64,

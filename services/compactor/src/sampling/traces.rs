@@ -12,7 +12,7 @@ use clew_sampling::{TopSpan, TraceClass, WholeTraceFacts};
 
 use crate::CompactorError;
 use crate::context::MergeContext;
-use crate::deleted_traces::deleted_traces;
+use crate::deleted_traces::{deleted_traces, find_deletion};
 use crate::pages::InputBlock;
 
 /// The service and the name of a root span.
@@ -165,10 +165,7 @@ pub(super) async fn read_traces(
         let table = input.trace_table(context.bucket).await?;
         let read = move || {
             let mut names = RootNames::default();
-            let is_live = |entry: &TraceEntry<'_>| {
-                deleted.binary_search_by_key(&entry.id(), |(id, _)| *id).is_err()
-            };
-            let entries = table.entries().filter(is_live);
+            let entries = table.entries().filter(|it| find_deletion(&deleted, &it.id()).is_none());
             traces.extend(entries.map(|entry| TraceRecord::new(entry, &mut names)));
             traces
         };

@@ -126,7 +126,7 @@ impl IndexPlanner<'_> {
         let mut unindexed = BTreeMap::from_iter(blocks.iter().map(|live| (live.digest(), live)));
         let window = |live: &LiveBlock<'_>| match (self.kind, live.object.key) {
             (SkipIndexKind::Traces, ObjectKey::Flush(_)) => None,
-            _ => Some(live.object.data_at.0 / nanos(self.config.window).max(1)),
+            _ => Some(live.object.data_at.0 / nanos(self.config.window.0).max(1)),
         };
         // The largest first, so that an index wins over those that were merged into it. Of two with the
         // same live blocks, the one without the values of others wins.
