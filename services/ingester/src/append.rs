@@ -20,7 +20,7 @@ use tokio::sync::{Notify, oneshot, watch};
 
 use crate::IngesterError;
 use crate::head::HeadMemory;
-use crate::metrics::ShardMetrics;
+use crate::metrics::IngesterMetrics;
 
 /// Log bytes that may be committed and not yet in the head. A read waits for them.
 const APPLY_LAG_BYTES_MAX: usize = 2 << 20;
@@ -53,7 +53,7 @@ type AppendResult = Result<u64, AppendFailure>;
 
 #[derive(Clone)]
 enum AppendFailure {
-    Log(Arc<clew_raft::RaftGroupError>),
+    Log(clew_raft::RaftGroupError),
     HeadFull { bytes: usize, bytes_max: usize },
 }
 
@@ -144,7 +144,7 @@ impl AppendQueue {
         self.arrived.notify_one();
         match committed.await {
             Ok(Ok(index)) => Ok(index),
-            Ok(Err(AppendFailure::Log(error))) => Err(IngesterError::Raft((*error).clone())),
+            Ok(Err(AppendFailure::Log(error))) => Err(IngesterError::Raft(error)),
             Ok(Err(AppendFailure::HeadFull { bytes, bytes_max })) => {
                 let retry_after = self.retry_after;
                 Err(IngesterError::HeadFull { bytes, bytes_max, retry_after })
@@ -166,7 +166,7 @@ impl AppendQueue {
         mut head: ApplyLag,
         deps: &Deps,
         timeout: Duration,
-        metrics: &ShardMetrics,
+        metrics: &IngesterMetrics,
     ) {
         loop {
             self.wait_for_head(&mut head).await;
@@ -205,7 +205,7 @@ impl AppendQueue {
                     if let Ok(log_id) = &outcome {
                         head.push(log_id.index, bytes);
                     }
-                    outcome.map(|id| id.index).map_err(|error| AppendFailure::Log(Arc::new(error)))
+                    outcome.map(|id| id.index).map_err(AppendFailure::Log)
                 }
             };
             for caller in callers {

@@ -92,10 +92,15 @@ impl IngesterConfig {
             let mut registration = node_registration(&deps, &parts)?;
             let replica = registration.join(&metastore).await?;
             let config = Arc::new(self);
-            let metrics = IngesterMetrics::new(&deps.metrics);
+            let metrics = Arc::new(IngesterMetrics::new(&deps.metrics));
             let hosted = HostedShards::default();
-            let engine = QueryEngine::new(deps.tasks.clone(), QueryLimits::default());
-            let server = ShardServer::new(hosted.clone(), &deps, engine, metrics.clone());
+            let server = ShardServer {
+                shards: hosted.clone(),
+                clock: deps.clock.clone(),
+                engine: QueryEngine::new(deps.tasks.clone(), QueryLimits::default()),
+                reads: deps.reads.clone(),
+                metrics: metrics.clone(),
+            };
             let eraser = LogEraser {
                 addr: parts.addr,
                 host: parts.host.clone(),

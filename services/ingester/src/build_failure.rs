@@ -26,7 +26,7 @@ impl Shard {
         if let IngesterError::Task(TaskError::ShuttingDown) = error {
             return Err(error);
         }
-        self.metrics.shard.flush_failures.with_label_values(&["build"]).inc();
+        self.metrics.flush_failures.with_label_values(&["build"]).inc();
         let (shard, from, through) = (self.shard.0, segment.from, segment.last_entry());
         let through = through.map_or(0, |last| last.index);
         if through > from + 1 && self.segment_size.shrink() {

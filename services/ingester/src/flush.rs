@@ -133,11 +133,11 @@ impl Shard {
             bytes = object.size,
             "flushed"
         );
-        self.metrics.shard.flushes.inc();
-        self.metrics.shard.flushed_spans.inc_by(built.spans);
-        self.metrics.shard.flushed_bytes.inc_by(object.size);
+        self.metrics.flushes.inc();
+        self.metrics.flushed_spans.inc_by(built.spans);
+        self.metrics.flushed_bytes.inc_by(object.size);
         for (section, bytes) in built.sections.iter() {
-            self.metrics.shard.section_bytes.with_label_values(&[section]).inc_by(bytes);
+            self.metrics.section_bytes.with_label_values(&[section]).inc_by(bytes);
         }
         built.overflow.iter().for_each(|overflow| self.report_overflow(overflow));
         // The filter is added before the segment is removed, so a trace is always seen in one of
@@ -249,7 +249,7 @@ impl Shard {
     }
 
     async fn retry(&self, step: &'static str, error: &str, failures: &mut u32) {
-        self.metrics.shard.flush_failures.with_label_values(&[step]).inc();
+        self.metrics.flush_failures.with_label_values(&[step]).inc();
         tracing::warn!(shard = self.shard.0, step, error, "a step of a flush failed, trying again");
         self.deps.clock.sleep(BACKOFF.delay(*failures)).await;
         *failures = failures.saturating_add(1);
@@ -259,7 +259,7 @@ impl Shard {
         let started = self.deps.clock.monotonic();
         let output = work.await;
         let taken = self.deps.clock.monotonic().saturating_sub(started);
-        let seconds = self.metrics.shard.flush_seconds.with_label_values(&[step]);
+        let seconds = self.metrics.flush_seconds.with_label_values(&[step]);
         seconds.observe(taken.as_secs_f64());
         output
     }

@@ -25,6 +25,7 @@ use clew_model::logs::TraceLogCap;
 use clew_model::{TenantId, UnixNanos, inject_bug};
 use clew_proto::shard::v1::{ArrivalsResponse, CutLease};
 use clew_raft::{CommittedEntry, LogId};
+use clew_runtime::MetricsRegistry;
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::watch;
 
@@ -35,7 +36,7 @@ use self::leases::LeasedSegments;
 pub(crate) use self::memory::HeadMemory;
 use self::retries::RetryFilter;
 pub(crate) use self::segment::{HeadSegment, TenantTable};
-use crate::metrics::ShardMetrics;
+use crate::metrics::IngesterMetrics;
 use crate::moved::MovedTraceDetector;
 use crate::replay::ReplayFilter;
 use crate::split::RecentFlushes;
@@ -95,7 +96,23 @@ pub(crate) struct IntakeContext {
     pub(crate) replay_filter: Arc<ReplayFilter>,
     pub(crate) log_cap: TraceLogCap,
     pub(crate) retry_window: Duration,
-    pub(crate) metrics: ShardMetrics,
+    pub(crate) metrics: Arc<IngesterMetrics>,
+}
+
+impl IntakeContext {
+    /// For a head without a shard, which knows nothing of earlier flushes.
+    fn standalone(retry_window: Duration) -> IntakeContext {
+        IntakeContext {
+            recent: Arc::new(RecentFlushes::new(Duration::ZERO)),
+            now: Duration::ZERO,
+            now_unix: UnixNanos(0),
+            moved: None,
+            replay_filter: Arc::default(),
+            log_cap: TraceLogCap::default(),
+            retry_window,
+            metrics: Arc::new(IngesterMetrics::new(&MetricsRegistry::new())),
+        }
+    }
 }
 
 /// The result of reading the log range (W, U] from the head.
@@ -204,23 +221,15 @@ impl Head {
             let segments = self.segments.read();
             (segments.active.clone(), segments.sealed.iter().cloned().collect::<Vec<_>>())
         };
-        let (log_id, hash_seed, arrivals) = (entry.log_id, self.hash_seed, &self.arrivals);
+        let log_id = entry.log_id;
         if let Some(data) = entry.data {
             let rows_before = active.rows();
-            EntryDestination {
-                log_id,
-                hash_seed,
-                marks_dropped_logs: self.marks_dropped_logs.load(Ordering::Relaxed),
-                active: &active,
-                sealed: &sealed,
-                intake,
-                arrivals,
-                retries: &self.retries,
-                damaged: &self.damaged,
-            }
-            .apply(data);
+            let marks_dropped_logs = self.marks_dropped_logs.load(Ordering::Relaxed);
+            let (active, sealed) = (&*active, &*sealed);
+            EntryDestination { head: self, log_id, marks_dropped_logs, active, sealed, intake }
+                .apply(data);
             let rows = active.rows();
-            for segment in &sealed {
+            for segment in sealed {
                 segment.close_later_entry(log_id.index, rows - rows_before);
             }
             if rows > 0 {
@@ -416,24 +425,12 @@ impl Drop for Head {
 /// of damaged batches. It never fails: whatever is wrong with a committed entry, the log after it
 /// has to be read.
 pub fn read_entry(data: &Bytes) -> (u64, u64) {
-    let metrics = crate::metrics::IngesterMetrics::new(&clew_runtime::MetricsRegistry::new()).shard;
     let head = Head::new(Arc::new(HeadMemory::new(usize::MAX)), 0);
-    let recent = Arc::new(RecentFlushes::new(Duration::ZERO));
     let log_id = LogId { term: 1, replica: clew_raft::ReplicaId(1), index: 1 };
     let entry = CommittedEntry { log_id, data: Some(data.clone()) };
-    let (now, now_unix) = (Duration::ZERO, UnixNanos(0));
-    let intake = IntakeContext {
-        recent,
-        now,
-        now_unix,
-        moved: None,
-        log_cap: TraceLogCap::default(),
-        retry_window: Duration::MAX,
-        replay_filter: Arc::default(),
-        metrics: metrics.clone(),
-    };
+    let intake = IntakeContext::standalone(Duration::MAX);
     head.consume(head.reset(0), vec![entry], &intake, |_| false);
-    (metrics.consumed_spans.get(), metrics.damaged_batches.get())
+    (intake.metrics.consumed_spans.get(), intake.metrics.damaged_batches.get())
 }
 
 #[cfg(test)]

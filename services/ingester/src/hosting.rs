@@ -308,7 +308,7 @@ impl ShardHost {
         stop: StopToken,
         may_reopen: Arc<AtomicBool>,
     ) -> impl Future<Output = ()> + use<> {
-        let progress = shard.clone().run_leader_loop(self.shared.topology.clone(), stop.clone());
+        let progress = shard.clone().run_leader_loop(stop.clone());
         let (clock, reopen) = (self.shared.deps.clock.clone(), self.reopen.clone());
         let disk_failed = self.host.store().failed();
         let stopped = self.shared.metrics.replicas_stopped.clone();
@@ -490,20 +490,13 @@ mod tests {
                 .collect(),
             ..GroupMembers::default()
         };
-        let mine = ReplicaId(1);
-        assert!(is_member_since_report(&members(6, 42, [1, 2, 3]), mine, &reported));
-        assert!(is_member_since_report(&members(7, 42, [1, 2, 3]), mine, &reported));
-        assert!(
-            !is_member_since_report(&members(6, 40, [1, 2, 3]), mine, &reported),
-            "before it was taken out"
-        );
-        assert!(
-            !is_member_since_report(&members(5, 42, [1, 2, 3]), mine, &reported),
-            "never committed"
-        );
-        assert!(
-            !is_member_since_report(&members(6, 42, [2, 3, 5]), mine, &reported),
-            "not a member"
-        );
+        let is_member = |term, index, voters| {
+            is_member_since_report(&members(term, index, voters), ReplicaId(1), &reported)
+        };
+        assert!(is_member(6, 42, [1, 2, 3]));
+        assert!(is_member(7, 42, [1, 2, 3]));
+        assert!(!is_member(6, 40, [1, 2, 3]), "before it was taken out");
+        assert!(!is_member(5, 42, [1, 2, 3]), "never committed");
+        assert!(!is_member(6, 42, [2, 3, 5]), "not a member");
     }
 }

@@ -132,7 +132,7 @@ impl Shard {
         block: TenantBlock,
     ) -> Result<Vec<TraceId>, IngesterError> {
         let filter = self.read_filter(key, &block).await?;
-        self.metrics.shard.late_filter_reads.inc();
+        self.metrics.late_filter_reads.inc();
         let find = move || {
             let is_found =
                 |trace: &&LateTrace| trace.may_be_in(&block) && filter.contains(&trace.id);
@@ -152,7 +152,7 @@ impl Shard {
                 spans.mark_split(trace);
             }
         }
-        self.metrics.shard.split_traces.inc_by((spans.split_traces().len() - before) as u64);
+        self.metrics.split_traces.inc_by((spans.split_traces().len() - before) as u64);
     }
 }
 

@@ -7,11 +7,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clew_catalog::{
-    LeadershipOutcome, ReplicaId, ReportLeadership, ShardLeadership, ShardPlacement, SharedTopology,
+    LeadershipOutcome, ReplicaId, ReportLeadership, ShardLeadership, ShardPlacement,
 };
 use clew_raft::GroupMembers;
 use clew_runtime::StopToken;
-use tokio::sync::watch;
 
 use crate::IngesterError;
 use crate::hosting::{raft_replica, replica_addr};
@@ -72,28 +71,20 @@ impl RejectedReport {
 
 impl Shard {
     /// Runs the leader's tasks whenever this replica leads, until `stop`.
-    pub(crate) async fn run_leader_loop(
-        self: Arc<Shard>,
-        mut topology: watch::Receiver<SharedTopology>,
-        stop: StopToken,
-    ) {
-        loop {
-            let mut leadership = self.group.leadership();
-            match stop.run_until_stopped(leadership.wait_for(|now| now.is_leader)).await {
-                Some(Ok(_)) => {}
-                Some(Err(_)) | None => return,
-            }
+    pub(crate) async fn run_leader_loop(self: Arc<Shard>, stop: StopToken) {
+        while self.wait_until_elected(&stop).await {
             let mut lost = self.group.leadership();
             tokio::select! {
                 biased;
                 () = stop.stopped() => return,
                 _ = lost.wait_for(|now| !now.is_leader) => {}
-                () = self.run_leader_tasks(&mut topology) => {}
+                () = self.run_leader_tasks() => {}
             }
         }
     }
 
-    async fn run_leader_tasks(&self, topology: &mut watch::Receiver<SharedTopology>) {
+    async fn run_leader_tasks(&self) {
+        let mut topology = self.topology.clone();
         let leads_since = self.deps.clock.monotonic();
         let mut progress = LeaderProgress { reported: None, refused: None, leads_since };
         loop {

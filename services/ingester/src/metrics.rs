@@ -1,7 +1,6 @@
 //! The ingester's metrics: rate, errors, duration and saturation of appends, heads, flushes, reads.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
 use clew_model::TenantId;
 use clew_runtime::MetricsRegistry;
@@ -9,11 +8,10 @@ use parking_lot::Mutex;
 use prometheus::{Histogram, HistogramVec, IntCounter, IntCounterVec, IntGauge, IntGaugeVec};
 
 /// Metrics of all shards of a process.
-#[derive(Debug, Clone)]
+#[derive(Debug)]
 pub(crate) struct IngesterMetrics {
     pub(crate) requests: IntCounterVec,
     pub(crate) request_seconds: HistogramVec,
-    pub(crate) shard: ShardMetrics,
     pub(crate) watermark: IntGaugeVec,
     pub(crate) consumed: IntGaugeVec,
     pub(crate) leading: IntGaugeVec,
@@ -21,11 +19,6 @@ pub(crate) struct IngesterMetrics {
     pub(crate) head_bytes: IntGauge,
     pub(crate) leased_bytes: IntGauge,
     pub(crate) replicas_stopped: IntCounterVec,
-}
-
-/// Metrics that are summed over all shards.
-#[derive(Debug, Clone)]
-pub(crate) struct ShardMetrics {
     pub(crate) append_seconds: Histogram,
     pub(crate) entry_bytes: IntCounter,
     pub(crate) consumed_spans: IntCounter,
@@ -59,7 +52,6 @@ impl IngesterMetrics {
                 "Duration of requests, by method.",
                 &["method"],
             ),
-            shard: ShardMetrics::new(metrics),
             watermark: metrics.gauges(
                 "clew_ingester_watermark",
                 "Log index up to which all spans are in blocks.",
@@ -94,48 +86,6 @@ impl IngesterMetrics {
                 "clew_ingester_head_bytes",
                 "Memory used by recent spans that are not flushed yet.",
             ),
-        }
-    }
-}
-
-/// Tenants with a label of their own; later ones are counted together.
-const TENANTS_MAX: usize = 1_000;
-
-/// A counter with a tenant label, for up to [`TENANTS_MAX`] tenants.
-#[derive(Debug, Clone)]
-pub(crate) struct TenantCounter {
-    counters: IntCounterVec,
-    known: Arc<Mutex<BTreeSet<TenantId>>>,
-}
-
-impl TenantCounter {
-    fn new(counters: IntCounterVec) -> TenantCounter {
-        TenantCounter { counters, known: Arc::default() }
-    }
-
-    pub(crate) fn add(&self, tenant: &TenantId, count: u64) {
-        let mut known = self.known.lock();
-        if known.len() < TENANTS_MAX {
-            known.insert(tenant.clone());
-        }
-        // No tenant id has spaces.
-        let label = if known.contains(tenant) { tenant.as_str() } else { "other tenants" };
-        self.counters.with_label_values(&[label]).inc_by(count);
-    }
-}
-
-/// Creates the series of these label values. If a series exists before the first failure, its rate
-/// is right when the failure comes.
-fn init_series(counters: IntCounterVec, values: &[&str]) -> IntCounterVec {
-    for value in values {
-        counters.with_label_values(&[value]).inc_by(0);
-    }
-    counters
-}
-
-impl ShardMetrics {
-    fn new(metrics: &MetricsRegistry) -> ShardMetrics {
-        ShardMetrics {
             append_seconds: metrics.seconds(
                 "clew_ingester_append_duration_seconds",
                 "Time until a log entry was committed, including the sync to disk.",
@@ -214,4 +164,39 @@ impl ShardMetrics {
             ),
         }
     }
+}
+
+/// Tenants with a label of their own; later ones are counted together.
+const TENANTS_MAX: usize = 1_000;
+
+/// A counter with a tenant label, for up to [`TENANTS_MAX`] tenants.
+#[derive(Debug)]
+pub(crate) struct TenantCounter {
+    counters: IntCounterVec,
+    known: Mutex<BTreeSet<TenantId>>,
+}
+
+impl TenantCounter {
+    fn new(counters: IntCounterVec) -> TenantCounter {
+        TenantCounter { counters, known: Mutex::default() }
+    }
+
+    pub(crate) fn add(&self, tenant: &TenantId, count: u64) {
+        let mut known = self.known.lock();
+        if known.len() < TENANTS_MAX {
+            known.insert(tenant.clone());
+        }
+        // No tenant id has spaces.
+        let label = if known.contains(tenant) { tenant.as_str() } else { "other tenants" };
+        self.counters.with_label_values(&[label]).inc_by(count);
+    }
+}
+
+/// Creates the series of these label values. If a series exists before the first failure, its rate
+/// is right when the failure comes.
+fn init_series(counters: IntCounterVec, values: &[&str]) -> IntCounterVec {
+    for value in values {
+        counters.with_label_values(&[value]).inc_by(0);
+    }
+    counters
 }

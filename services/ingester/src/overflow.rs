@@ -37,7 +37,7 @@ impl Shard {
     pub(crate) fn report_overflow(&self, overflow: &TenantOverflow) {
         let TenantOverflow { tenant, count, services } = overflow;
         if *count > 0 {
-            self.metrics.shard.overflow.add(tenant, *count);
+            self.metrics.overflow.add(tenant, *count);
         }
         if *count > 0 && services.is_empty() && self.log_limiter.should_log(tenant.as_str()) {
             tracing::warn!(

@@ -41,7 +41,7 @@ impl Shard {
                 ReconcileOutcome::CatalogBehind => {
                     stalled.get_or_insert_with(|| {
                         self.report_stopped("the catalog is older than the log of the shard");
-                        StalledShardGuard(self.metrics.shard.registering_stopped.clone())
+                        StalledShardGuard(self.metrics.registering_stopped.clone())
                     });
                 }
             }

@@ -6,17 +6,18 @@ use std::time::Duration;
 use bytes::Bytes;
 use clew_engine::{LeafOutcome, QueryEngine, encode_ids};
 use clew_model::TenantId;
-use clew_proto::query::v1::leaf_request::{self, LeafOperation};
+use clew_proto::query::v1::leaf_request::{LeafOperation, LeafSources};
 use clew_proto::query::v1::leaf_response::{LeafResult, Moved};
 use clew_proto::query::v1::{Cut, LeafRequest, LeafResponse};
+use clew_proto::shard::v1::cut_response::{CutResult, Taken};
 use clew_proto::shard::v1::shard_service_server::{ShardService, ShardServiceServer};
 use clew_proto::shard::v1::{
     AppendFailure, AppendOutcome, AppendRequest, AppendResponse, ArrivalsRequest, ArrivalsResponse,
     CutRequest, CutResponse, FlushRequest, FlushResponse, ProbeRequest, ProbeResponse, ShardBatch,
-    append_outcome, cut_response, flush_response,
+    append_outcome, flush_response,
 };
 use clew_ring::ShardId;
-use clew_runtime::{Clock, Deps, MemoryBudget, ServiceError};
+use clew_runtime::{Clock, MemoryBudget, ServiceError};
 use futures::future::join_all;
 use tonic::{Request, Response, Status};
 
@@ -28,27 +29,15 @@ use crate::shard::Shard;
 
 /// The gRPC service of an ingester.
 #[derive(Clone)]
-pub struct ShardServer(Arc<ShardServerInner>);
-
-struct ShardServerInner {
-    shards: HostedShards,
-    clock: Clock,
-    engine: QueryEngine,
-    reads: MemoryBudget,
-    metrics: IngesterMetrics,
+pub struct ShardServer {
+    pub(crate) shards: HostedShards,
+    pub(crate) clock: Clock,
+    pub(crate) engine: QueryEngine,
+    pub(crate) reads: MemoryBudget,
+    pub(crate) metrics: Arc<IngesterMetrics>,
 }
 
 impl ShardServer {
-    pub(crate) fn new(
-        shards: HostedShards,
-        deps: &Deps,
-        engine: QueryEngine,
-        metrics: IngesterMetrics,
-    ) -> ShardServer {
-        let (clock, reads) = (deps.clock.clone(), deps.reads.clone());
-        ShardServer(Arc::new(ShardServerInner { shards, clock, engine, reads, metrics }))
-    }
-
     pub(crate) fn server(&self) -> ShardServiceServer<ShardServer> {
         let limit = clew_net::rpc::MESSAGE_BYTES_MAX;
         ShardServiceServer::new(self.clone())
@@ -58,7 +47,7 @@ impl ShardServer {
 
     fn shard(&self, shard: u32) -> Result<Arc<Shard>, IngesterError> {
         let shard = ShardId(shard);
-        self.0.shards.get(shard).ok_or(IngesterError::UnknownShard(shard))
+        self.shards.get(shard).ok_or(IngesterError::UnknownShard(shard))
     }
 
     async fn handle_call<T>(
@@ -75,42 +64,16 @@ impl ShardServer {
         method: &'static str,
         work: impl Future<Output = Result<T, IngesterError>>,
     ) -> Result<T, IngesterError> {
-        let started = self.0.clock.monotonic();
+        let started = self.clock.monotonic();
         let result = work.await;
         let outcome = match &result {
             Ok(_) => "ok",
             Err(error) => error.kind().as_str(),
         };
-        let taken = self.0.clock.monotonic().saturating_sub(started);
-        self.0.metrics.requests.with_label_values(&[method, outcome]).inc();
-        self.0.metrics.request_seconds.with_label_values(&[method]).observe(taken.as_secs_f64());
+        let taken = self.clock.monotonic().saturating_sub(started);
+        self.metrics.requests.with_label_values(&[method, outcome]).inc();
+        self.metrics.request_seconds.with_label_values(&[method]).observe(taken.as_secs_f64());
         result
-    }
-
-    /// Executes a leaf query on the head of a shard.
-    async fn execute(
-        &self,
-        tenant: &str,
-        cut: Option<Cut>,
-        leaf_operation: Option<LeafOperation>,
-    ) -> Result<LeafResult, Status> {
-        let method = leaf_operation.as_ref().map_or("ask", query_label);
-        let answered = self.handle_call(method, async {
-            let leaf_operation = leaf_operation.ok_or_else(|| missing("leaf_operation"))?;
-            let cut = cut.ok_or_else(|| missing("cut"))?;
-            let shard = self.shard(cut.shard)?;
-            Ok(match shard.head_sources(&parse_tenant(tenant)?, &cut).await? {
-                HeadSources::Tables(tables) => {
-                    let sources = shard.sources(&tables, &cut, Some(&leaf_operation));
-                    let part = async {
-                        require_complete(self.0.engine.execute(&sources, leaf_operation).await?)
-                    };
-                    self.0.reads.run_leaf(tenant, part).await?
-                }
-                HeadSources::Behind(_) | HeadSources::TooOld(_) => LeafResult::Moved(Moved {}),
-            })
-        });
-        Ok(answered.await?.into_inner())
     }
 
     /// Appends one of the batches of a request.
@@ -120,7 +83,7 @@ impl ShardServer {
             let batch = batch.ok_or_else(|| missing("batch"))?;
             parse_tenant(&batch.tenant)?;
             let shard = self.shard(shard)?;
-            let appended = self.0.clock.timeout(timeout, shard.append(batch)).await;
+            let appended = self.clock.timeout(timeout, shard.append(batch)).await;
             appended.unwrap_or(Err(IngesterError::TimedOut("the log of the shard")))
         });
         AppendOutcome {
@@ -207,22 +170,17 @@ impl ShardService for ShardServer {
             let answer = match sources {
                 HeadSources::Tables(tables) => {
                     let sources = shard.sources(&tables, &cut, None);
-                    let mut split_ids = require_complete(self.0.engine.split_ids(&sources).await)?;
+                    let mut split_ids = require_complete(self.engine.split_ids(&sources).await)?;
                     split_ids.extend(tables.iter().flat_map(|(table, _)| table.undecided_traces()));
                     split_ids.sort();
                     split_ids.dedup();
                     let split_ids = Bytes::from(encode_ids(&split_ids));
                     let stretch = cut.stretch;
                     let has_logs = tables.iter().any(|(_, rows)| rows.logs > 0);
-                    cut_response::CutResult::Taken(cut_response::Taken {
-                        upto,
-                        split_ids,
-                        stretch,
-                        has_logs,
-                    })
+                    CutResult::Taken(Taken { upto, split_ids, stretch, has_logs })
                 }
-                HeadSources::Behind(behind) => cut_response::CutResult::Behind(behind),
-                HeadSources::TooOld(too_old) => cut_response::CutResult::TooOld(too_old),
+                HeadSources::Behind(behind) => CutResult::Behind(behind),
+                HeadSources::TooOld(too_old) => CutResult::TooOld(too_old),
             };
             Ok(CutResponse { cut_result: Some(answer) })
         })
@@ -231,12 +189,24 @@ impl ShardService for ShardServer {
 
     async fn ask(&self, request: Request<LeafRequest>) -> Result<Response<LeafResponse>, Status> {
         let LeafRequest { tenant, leaf_sources, leaf_operation } = request.into_inner();
-        let cut = match leaf_sources {
-            Some(leaf_request::LeafSources::Head(cut)) => Some(cut),
-            _ => None,
-        };
-        let answer = Some(self.execute(&tenant, cut, leaf_operation).await?);
-        Ok(Response::new(LeafResponse { leaf_result: answer, failed: Vec::new() }))
+        let method = leaf_operation.as_ref().map_or("ask", query_label);
+        self.handle_call(method, async {
+            let leaf_operation = leaf_operation.ok_or_else(|| missing("leaf_operation"))?;
+            let Some(LeafSources::Head(cut)) = leaf_sources else { return Err(missing("cut")) };
+            let shard = self.shard(cut.shard)?;
+            let result = match shard.head_sources(&parse_tenant(&tenant)?, &cut).await? {
+                HeadSources::Tables(tables) => {
+                    let sources = shard.sources(&tables, &cut, Some(&leaf_operation));
+                    let part = async {
+                        require_complete(self.engine.execute(&sources, leaf_operation).await?)
+                    };
+                    self.reads.run_leaf(&tenant, part).await?
+                }
+                HeadSources::Behind(_) | HeadSources::TooOld(_) => LeafResult::Moved(Moved {}),
+            };
+            Ok(LeafResponse { leaf_result: Some(result), failed: Vec::new() })
+        })
+        .await
     }
 
     async fn arrivals(
@@ -245,7 +215,7 @@ impl ShardService for ShardServer {
     ) -> Result<Response<ArrivalsResponse>, Status> {
         let ArrivalsRequest { shard, take } = request.into_inner();
         self.handle_call("arrivals", async {
-            Ok(self.shard(shard)?.head.arrivals(take, self.0.clock.now_unix()))
+            Ok(self.shard(shard)?.head.arrivals(take, self.clock.now_unix()))
         })
         .await
     }
@@ -268,7 +238,7 @@ impl ShardService for ShardServer {
         let wanted = request.into_inner().shards;
         self.handle_call("flush", async {
             let mut shards = Vec::new();
-            for (id, shard) in self.0.shards.all() {
+            for (id, shard) in self.shards.all() {
                 let is_chosen =
                     if wanted.is_empty() { shard.is_leading() } else { wanted.contains(&id.0) };
                 if is_chosen {

@@ -53,7 +53,7 @@ pub(crate) struct ShardDeps {
     pub(crate) map_history: Arc<MapHistoryCache>,
     pub(crate) budget: Arc<HeadMemory>,
     pub(crate) flush_tasks: TaskSpawner,
-    pub(crate) metrics: IngesterMetrics,
+    pub(crate) metrics: Arc<IngesterMetrics>,
     pub(crate) topology: watch::Receiver<SharedTopology>,
 }
 
@@ -70,7 +70,7 @@ pub(crate) struct Shard {
     pub(crate) map_history: Arc<MapHistoryCache>,
     pub(crate) head: Arc<Head>,
     pub(crate) recent: Arc<RecentFlushes>,
-    pub(crate) metrics: IngesterMetrics,
+    pub(crate) metrics: Arc<IngesterMetrics>,
     pub(crate) topology: watch::Receiver<SharedTopology>,
     pub(crate) log_limiter: RateLimitedLog,
     /// Builds blocks. That takes seconds, and shards fill up together, so on shared threads it would
@@ -265,17 +265,19 @@ impl Shard {
         let timeout = self.config.append_timeout.0;
         let leadership = self.group.leadership();
         let head = ApplyLag::new(self.head.consumed(), self.budget.clone(), leadership);
-        self.queue.run(&self.group, head, &self.deps, timeout, &self.metrics.shard).await;
+        self.queue.run(&self.group, head, &self.deps, timeout, &self.metrics).await;
+    }
+
+    /// Completes once this replica is the leader of its group. Returns false if it stops before.
+    pub(crate) async fn wait_until_elected(&self, stop: &StopToken) -> bool {
+        let mut leadership = self.group.leadership();
+        let elected = stop.run_until_stopped(leadership.wait_for(|now| now.is_leader)).await;
+        matches!(elected, Some(Ok(_)))
     }
 
     /// Leads the shard whenever this replica is its leader, until `stop`.
     pub(crate) async fn run_head(self: Arc<Shard>, stop: StopToken) {
-        loop {
-            let mut leadership = self.group.leadership();
-            match stop.run_until_stopped(leadership.wait_for(|state| state.is_leader)).await {
-                Some(Ok(_)) => {}
-                Some(Err(_)) | None => return,
-            }
+        while self.wait_until_elected(&stop).await {
             let ended = stop.run_until_stopped(Box::pin(self.lead())).await;
             self.leading.send_replace(false);
             self.gauges.leading.set(0);
@@ -410,7 +412,7 @@ impl Shard {
                 replay_filter: Arc::clone(replay_filter),
                 log_cap: self.config.log_cap,
                 retry_window: self.config.retry_window.0,
-                metrics: self.metrics.shard.clone(),
+                metrics: self.metrics.clone(),
             };
             let is_full = move |active: &HeadSegment| is_full(active, &limits);
             // The task may outlive this future; the epoch keeps it from touching a rebuilt head.
@@ -448,7 +450,7 @@ impl Shard {
 
     /// Reports that the shard registers no more flushes until an operator steps in.
     pub(crate) fn report_stopped(&self, reason: &str) {
-        self.metrics.shard.registering_stopped.inc();
+        self.metrics.registering_stopped.inc();
         tracing::error!(
             shard = self.shard.0,
             incarnation = self.incarnation.0,

@@ -1,7 +1,6 @@
 //! Adds the spans of a log entry to the segments of a head, and marks the traces that may be split.
 
 use std::cell::RefCell;
-use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -12,13 +11,10 @@ use clew_model::{TenantId, TimeInterval, TraceId};
 use clew_proto::shard::v1::{Batch, LogEntry};
 use clew_raft::LogId;
 use clew_rollup::{ServiceIdentity, truncate_text};
-use parking_lot::Mutex;
 use prost::Message as _;
 use zstd::bulk::Decompressor;
 
-use super::arrivals::ArrivalCounts;
-use super::retries::RetryFilter;
-use super::{HeadSegment, IntakeContext, TenantTable};
+use super::{Head, HeadSegment, IntakeContext, TenantTable};
 use crate::IngesterError;
 use crate::late::LateSpanDetector;
 use crate::split::RecentFlushes;
@@ -41,16 +37,13 @@ fn decompress(frame: &[u8], capacity: usize) -> std::io::Result<Vec<u8>> {
 
 /// The segments that receive the spans of one entry.
 pub(super) struct EntryDestination<'a> {
+    pub(super) head: &'a Head,
     pub(super) log_id: LogId,
-    pub(super) hash_seed: u64,
     pub(super) marks_dropped_logs: bool,
     pub(super) active: &'a HeadSegment,
     /// Oldest first.
     pub(super) sealed: &'a [Arc<HeadSegment>],
     pub(super) intake: &'a IntakeContext,
-    pub(super) arrivals: &'a Mutex<ArrivalCounts>,
-    pub(super) retries: &'a Mutex<RetryFilter>,
-    pub(super) damaged: &'a Mutex<BTreeSet<u64>>,
 }
 
 impl EntryDestination<'_> {
@@ -105,7 +98,7 @@ impl EntryDestination<'_> {
             }
         }
         if !spans.is_empty() {
-            let table = self.active.tenant_or_new(&tenant, self.hash_seed);
+            let table = self.active.tenant_or_new(&tenant, self.head.hash_seed);
             push(self.active, &table, &spans, self.sealed)?;
         }
         Ok(())
@@ -119,10 +112,11 @@ impl EntryDestination<'_> {
         // A fallback has to mark its traces. And an empty segment is not flushed, so the entry would
         // stay in the log, from where a later leader would bring deleted spans back.
         let may_remove = !batch.fallback && self.active.last_entry().is_some();
-        let mut filter = self.retries.lock();
+        let mut filter = self.head.retries.lock();
         filter.expire(*now, *retry_window);
         let is_retry = |fingerprint| !filter.insert(fingerprint) && may_remove;
-        let removed = spans.remove_by_fingerprint(self.hash_seed, &batch.tenant, is_retry) as u64;
+        let removed =
+            spans.remove_by_fingerprint(self.head.hash_seed, &batch.tenant, is_retry) as u64;
         metrics.consumed_spans.inc_by(removed);
         metrics.duplicate_spans.inc_by(removed);
     }
@@ -130,7 +124,7 @@ impl EntryDestination<'_> {
     /// Records need no marks: those without a span in their own segment count as detached.
     fn push_logs(&self, table: &TenantTable, batch: &SpanBatch<'_>) -> Result<(), IngesterError> {
         let IntakeContext { log_cap, metrics, .. } = self.intake;
-        let logs = table.logs.get_or_init(|| Arc::new(SpanTable::new(self.hash_seed).into()));
+        let logs = table.logs.get_or_init(|| Arc::new(SpanTable::new(self.head.hash_seed).into()));
         let (pushed, dropped) = logs.write().push_logs(batch, *log_cap, self.marks_dropped_logs)?;
         metrics.log_records.inc_by(pushed.rows.len() as u64);
         metrics.capped_log_records.inc_by(dropped);
@@ -153,7 +147,7 @@ impl EntryDestination<'_> {
         let pushed = spans.push_batch(batch)?;
         metrics.consumed_spans.inc_by(pushed.rows.len() as u64);
         let starts = pushed.rows.clone().filter_map(|row| Some(spans.row_start_end(row)?.0));
-        self.arrivals.lock().add(tenant, starts, *now_unix);
+        self.head.arrivals.lock().add(tenant, starts, *now_unix);
         for trace in pushed.new_traces {
             let Some(id) = spans.trace_id(trace) else { continue };
             if is_fallback || may_be_split(tenant, &id, older, recent) {
@@ -180,7 +174,7 @@ impl EntryDestination<'_> {
     /// Committed entries were checked before they were proposed, so this is a bug or a bad disk.
     fn note_damage(&self, reason: &str) {
         self.intake.metrics.damaged_batches.inc();
-        self.damaged.lock().insert(self.log_id.index);
+        self.head.damaged.lock().insert(self.log_id.index);
         tracing::error!(index = self.log_id.index, reason, "cannot read a committed batch");
     }
 }

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use parking_lot::Mutex;
 
 /// The memory budget of all heads of a process.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct HeadMemory {
     /// By spans that are not flushed yet.
     pub(super) used: AtomicUsize,
@@ -24,12 +24,7 @@ pub(super) struct ActiveSegments {
 
 impl HeadMemory {
     pub(crate) fn new(max: usize) -> HeadMemory {
-        HeadMemory {
-            used: AtomicUsize::new(0),
-            leased: AtomicUsize::new(0),
-            max,
-            active: Mutex::default(),
-        }
+        HeadMemory { max, ..HeadMemory::default() }
     }
 
     /// Records that a head's active segment has changed its size.
@@ -42,7 +37,7 @@ impl HeadMemory {
 
     /// Bytes in use and the bound, if the bound is reached.
     pub(crate) fn exceeded(&self) -> Option<(usize, usize)> {
-        let used = self.used.load(Ordering::Relaxed);
+        let used = self.used();
         (used >= self.max).then_some((used, self.max))
     }
 
@@ -54,7 +49,7 @@ impl HeadMemory {
     /// Whether the reserve above the limit is used up as well. It is for entries that were on their
     /// way into the log when the limit was reached. Reads wait for them, so they have to be added.
     pub(crate) fn exhausted(&self) -> bool {
-        self.used.load(Ordering::Relaxed) >= self.max.saturating_add(self.max / 4)
+        self.used() >= self.max.saturating_add(self.max / 4)
     }
 
     pub(crate) fn used(&self) -> usize {

@@ -23,7 +23,7 @@ const MINOR_BYTES_MAX: usize = 2 << 20;
 const MINOR_TENANTS_MIN: usize = 16;
 
 /// The log entries after `from`, up to the last one applied.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct HeadSegment {
     /// The log index before its first entry.
     pub(crate) from: u64,
@@ -93,13 +93,7 @@ struct EntryBoundary {
 
 impl HeadSegment {
     pub(crate) fn new(from: u64) -> HeadSegment {
-        HeadSegment {
-            from,
-            tenants: RwLock::default(),
-            progress: RwLock::default(),
-            totals: Mutex::default(),
-            rollup_bytes: Arc::default(),
-        }
+        HeadSegment { from, ..HeadSegment::default() }
     }
 
     pub(crate) fn tenant(&self, tenant: &TenantId) -> Option<Arc<TenantTable>> {

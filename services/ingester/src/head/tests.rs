@@ -4,12 +4,10 @@ use clew_model::TraceId;
 use clew_model::otlp::writer::{SpanWriter, encode_request};
 use clew_proto::shard::v1::{Batch, LogEntry};
 use clew_raft::ReplicaId;
-use clew_runtime::MetricsRegistry;
 use proptest::prelude::*;
 use prost::Message as _;
 
 use super::*;
-use crate::metrics::IngesterMetrics;
 use crate::replay::flushed_trace_entries;
 
 fn span(trace: u8, span: u8) -> Vec<u8> {
@@ -48,19 +46,10 @@ impl Fixture {
     fn new() -> Fixture {
         let recent = RecentFlushes::new(Duration::from_secs(3600));
         recent.load(Vec::new(), &[], None);
-        let metrics = IngesterMetrics::new(&MetricsRegistry::new()).shard;
         let head = Head::new(Arc::new(HeadMemory::new(1 << 30)), 7);
         let epoch = head.reset(0);
-        let intake = IntakeContext {
-            recent: Arc::new(recent),
-            now: Duration::ZERO,
-            now_unix: UnixNanos(0),
-            moved: None,
-            log_cap: TraceLogCap::default(),
-            retry_window: Duration::ZERO,
-            replay_filter: Arc::default(),
-            metrics,
-        };
+        let intake =
+            IntakeContext { recent: Arc::new(recent), ..IntakeContext::standalone(Duration::ZERO) };
         Fixture { head, epoch, intake }
     }
 

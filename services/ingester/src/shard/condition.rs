@@ -34,7 +34,7 @@ impl HostedShards {
             has_failing_transfers: shards
                 .iter()
                 .any(|(_, shard)| shard.group.status().has_failing_transfers),
-            stopped_shards: u32::try_from(any.metrics.shard.registering_stopped.get()).unwrap_or(0),
+            stopped_shards: u32::try_from(any.metrics.registering_stopped.get()).unwrap_or(0),
         }
     }
 }
