@@ -8,7 +8,7 @@ mod row;
 
 pub(crate) use self::csv_file::{is_csv, read_csv};
 pub(crate) use self::parquet_file::read_parquet;
-pub(crate) use self::row::TableRow;
+pub(crate) use self::row::{TableRow, parse_nested};
 use crate::collector::SpanCollector;
 use crate::error::ReadError;
 use crate::grafana;

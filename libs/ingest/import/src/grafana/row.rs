@@ -10,7 +10,7 @@ use crate::json::plain::{as_list, parse_span_kind, parse_status_code, to_key_val
 use crate::json::raw::parse_value;
 use crate::json::transcode::{pad_id, transcode_request};
 use crate::signature::SpanSignature;
-use crate::table::TableRow;
+use crate::table::{TableRow, parse_nested};
 
 /// The columns of Grafana's `TraceSpanRow`.
 pub(crate) const SIGNATURE: SpanSignature = SpanSignature {
@@ -47,8 +47,8 @@ impl FrameRow {
             collector.warn("rounded_time", message);
         }
         let end = start.saturating_add(round(self.parse_number("duration")? * 1e6));
-        let parent = pad_id(self.0.text("parentSpanID").trim(), 16);
-        let trace_id = pad_id(self.0.text("traceID").trim(), 32);
+        let parent = self.0.id("parentSpanID", 16);
+        let trace_id = self.0.id("traceID", 32);
         let mut tags = self.parse_list("tags")?;
         let kind = self.take_kind(&mut tags, collector);
         let status = self.take_status(&mut tags, collector);
@@ -59,7 +59,7 @@ impl FrameRow {
             self.parse_list("logs")?.iter().map(to_event).collect::<Result<Vec<_>, _>>()?;
         let span = json!({
             "traceId": trace_id,
-            "spanId": pad_id(self.0.text("spanID").trim(), 16),
+            "spanId": self.0.id("spanID", 16),
             "parentSpanId": parent,
             "traceState": self.0.text("traceState"),
             "name": self.0.text("operationName"),
@@ -95,14 +95,11 @@ impl FrameRow {
 
     /// CSV, and the frames of older releases, have lists as JSON in a string.
     fn parse_list(&self, column: &str) -> Result<Vec<Value>, String> {
-        let value = match self.0.0.get(column) {
-            Some(Value::String(text)) if text.trim().is_empty() => Value::Null,
-            Some(Value::String(text)) => parse_value(text).map_err(|error| {
-                format!("{column}: {error}: download the trace as JSON instead")
-            })?,
-            cell => cell.cloned().unwrap_or_default(),
+        let parse = |text: &str| {
+            parse_value(text)
+                .map_err(|error| format!("{error}: download the trace as JSON instead"))
         };
-        match value {
+        match parse_nested(self.0.cell(column), column, parse)? {
             Value::Array(elements) if elements.iter().all(Value::is_object) => Ok(elements),
             Value::Null => Ok(Vec::new()),
             _ => Err(format!("{column} is not a list of objects")),

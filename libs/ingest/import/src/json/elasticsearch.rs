@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 
 use super::plain::to_text;
-use super::raw::{RawJson, VALUE_BYTES_MAX};
+use super::raw::{RawJson, parse_span, parse_value};
 
 /// In the names of tags that are stored as fields, this stands for a dot, unless Jaeger is told otherwise.
 const DOT_REPLACEMENT: char = '@';
@@ -29,11 +29,8 @@ pub(super) fn missing_hits(members: &BTreeMap<&str, RawJson<'_>>) -> Option<&'st
 
 /// A trace with this span, in the JSON of Jaeger's API.
 pub(super) fn to_jaeger_trace(members: &BTreeMap<&str, RawJson<'_>>) -> Result<String, String> {
-    if members.values().map(|value| value.text().len()).sum::<usize>() > VALUE_BYTES_MAX {
-        return Err(format!("a span has more than {VALUE_BYTES_MAX} bytes"));
-    }
-    let members = members.iter().map(|(key, value)| Ok((*key, value.parse()?)));
-    let mut span: Value = members.collect::<Result<_, String>>()?;
+    let mut span =
+        parse_span(members.iter().map(|(key, value)| (*key, value.text())), parse_value)?;
     join_tags(&mut span);
     if let Some(process) = span.get_mut("process") {
         join_tags(process);

@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use clew_model::time::parse_timestamp;
 use serde_json::{Value, json};
 
-use super::plain::{as_list, parse_span_kind, parse_status_code, to_key_value, to_text};
-use super::raw::{VALUE_BYTES_MAX, parse_value};
+use super::plain::{
+    self, as_list, parse_span_kind, parse_status_code, to_key_value, to_key_values, to_text,
+};
+use super::raw::{parse_span, parse_value};
 use super::transcode::transcode_request;
 
 pub(super) const FORMAT: &str = "Go stdout exporter";
@@ -22,11 +23,7 @@ pub(super) fn is_span(members: &BTreeMap<String, String>) -> bool {
 
 /// A request with this span.
 pub(super) fn to_otlp(members: &BTreeMap<String, String>) -> Result<Bytes, String> {
-    if members.values().map(String::len).sum::<usize>() > VALUE_BYTES_MAX {
-        return Err(format!("a span has more than {VALUE_BYTES_MAX} bytes"));
-    }
-    let members = members.iter().map(|(key, text)| Ok((key, parse_value(text)?)));
-    let source: Value = members.collect::<Result<_, String>>()?;
+    let source = parse_span(members.iter().map(|(key, text)| (&**key, &**text)), parse_value)?;
     let (kind, code) = (&source["SpanKind"], &source["Status"]["Code"]);
     let events = as_list(&source["Events"], "Events")?.iter().map(|event| {
         Ok(json!({
@@ -95,9 +92,7 @@ fn to_attributes(attributes: &Value) -> Result<Vec<Value>, String> {
                 pairs.push(to_key_value(key, &to_doubles(&object["Value"]["Value"])));
             }
             (Some(key), Some(_), _) => pairs.push(to_key_value(key, &object["Value"]["Value"])),
-            (.., Some(members)) => {
-                pairs.extend(members.iter().map(|(key, value)| to_key_value(key, value)));
-            }
+            (.., Some(members)) => pairs.extend(to_key_values(members)),
             (.., None) => return Err(format!("an attribute is not an object: {object}")),
         }
     }
@@ -117,5 +112,5 @@ fn parse_time(object: &Value, key: &str) -> Result<u64, String> {
     if text.is_empty() || text.starts_with(ZERO_TIME) {
         return Ok(0);
     }
-    parse_timestamp(&text).map(|time| time.0).map_err(|error| format!("{key}: {error}"))
+    plain::parse_time(&object[key], key)
 }

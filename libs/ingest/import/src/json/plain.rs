@@ -1,6 +1,9 @@
 //! Plain JSON values as those of OTLP/JSON, for formats without types of their own.
 
-use serde_json::{Value, json};
+use clew_model::time::parse_timestamp;
+use serde_json::{Map, Value, json};
+
+use super::transcode::pad_id;
 
 /// The key of an object that stands for a number which JSON lacks, such as NaN.
 pub(super) const NON_FINITE_KEY: &str = "$numberDouble";
@@ -47,6 +50,20 @@ pub(crate) fn as_list<'a>(value: &'a Value, name: &str) -> Result<&'a [Value], S
     }
 }
 
+/// `name` is for the error.
+pub(crate) fn parse_time(value: &Value, name: &str) -> Result<u64, String> {
+    parse_timestamp(&to_text(value)).map(|time| time.0).map_err(|error| format!("{name}: {error}"))
+}
+
+/// A spreadsheet drops the leading zeros of an ID that has only digits.
+pub(crate) fn to_id(cell: &Value, digits: usize) -> String {
+    pad_id(to_text(cell).trim(), digits)
+}
+
+pub(crate) fn to_key_values(members: &Map<String, Value>) -> Vec<Value> {
+    members.iter().map(|(key, value)| to_key_value(key, value)).collect()
+}
+
 pub(crate) fn to_key_value(key: &str, value: &Value) -> Value {
     json!({ "key": key, "value": to_any_value(value) })
 }
@@ -64,9 +81,6 @@ fn to_any_value(value: &Value) -> Value {
         Value::Object(members) if members.len() == 1 && members.contains_key(NON_FINITE_KEY) => {
             json!({ "doubleValue": members[NON_FINITE_KEY] })
         }
-        Value::Object(members) => {
-            let values = members.iter().map(|(key, value)| to_key_value(key, value));
-            json!({ "kvlistValue": { "values": values.collect::<Vec<_>>() } })
-        }
+        Value::Object(members) => json!({ "kvlistValue": { "values": to_key_values(members) } }),
     }
 }

@@ -3,13 +3,12 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use clew_model::time::parse_timestamp;
 use serde_json::{Value, json};
 
 use super::plain::{
-    NON_FINITE_KEY, as_list, parse_span_kind, parse_status_code, to_key_value, to_text,
+    self, NON_FINITE_KEY, as_list, parse_span_kind, parse_status_code, to_key_values, to_text,
 };
-use super::raw::{VALUE_BYTES_MAX, parse_value};
+use super::raw::{parse_span, parse_value};
 use super::transcode::{pad_id, transcode_request};
 
 pub(super) const FORMAT: &str = "Python console exporter";
@@ -22,13 +21,8 @@ pub(super) fn is_span(members: &BTreeMap<String, String>) -> bool {
 
 /// A request with this span.
 pub(super) fn to_otlp(members: &BTreeMap<String, String>) -> Result<Bytes, String> {
-    if members.values().map(String::len).sum::<usize>() > VALUE_BYTES_MAX {
-        return Err(format!("a span has more than {VALUE_BYTES_MAX} bytes"));
-    }
-    let members = members.iter().map(|(key, text)| {
-        Ok((key, parse_value(text).or_else(|_| parse_value(&wrap_non_finite(text)))?))
-    });
-    let source: Value = members.collect::<Result<_, String>>()?;
+    let parse = |text: &str| parse_value(text).or_else(|_| parse_value(&wrap_non_finite(text)));
+    let source = parse_span(members.iter().map(|(key, text)| (&**key, &**text)), parse)?;
     let (kind, status) = (&source["kind"], &source["status"]);
     let code = status.get("status_code").unwrap_or(status);
     let events = as_list(&source["events"], "events")?.iter().map(|event| {
@@ -90,9 +84,7 @@ fn to_trace_state(printed: &str) -> String {
 fn to_attributes(attributes: &Value) -> Result<Vec<Value>, String> {
     match attributes {
         Value::Null => Ok(Vec::new()),
-        Value::Object(members) => {
-            Ok(members.iter().map(|(key, value)| to_key_value(key, value)).collect())
-        }
+        Value::Object(members) => Ok(to_key_values(members)),
         other => Err(format!("the attributes are not an object: {other}")),
     }
 }
@@ -100,9 +92,7 @@ fn to_attributes(attributes: &Value) -> Result<Vec<Value>, String> {
 fn parse_time(object: &Value, key: &str) -> Result<u64, String> {
     match &object[key] {
         Value::Null => Ok(0),
-        time => parse_timestamp(&to_text(time))
-            .map(|time| time.0)
-            .map_err(|error| format!("{key}: {error}")),
+        time => plain::parse_time(time, key),
     }
 }
 

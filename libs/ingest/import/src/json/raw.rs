@@ -54,6 +54,17 @@ pub(crate) fn parse_value(text: &str) -> Result<Value, String> {
     serde_json::from_str(text).map_err(|error| describe_error(&error))
 }
 
+/// Parses a span that is an object, given the text of each value.
+pub(super) fn parse_span<'a>(
+    members: impl Iterator<Item = (&'a str, &'a str)> + Clone,
+    parse: fn(&str) -> Result<Value, String>,
+) -> Result<Value, String> {
+    if members.clone().map(|(_, text)| text.len()).sum::<usize>() > VALUE_BYTES_MAX {
+        return Err(format!("a span has more than {VALUE_BYTES_MAX} bytes"));
+    }
+    members.map(|(key, text)| Ok((key, parse(text)?))).collect()
+}
+
 fn describe_error(error: &serde_json::Error) -> String {
     format!("invalid JSON: {}", without_position(&error.to_string()))
 }

@@ -5,9 +5,11 @@ use std::str::Chars;
 use bytes::Bytes;
 use serde_json::{Map, Value, json};
 
-use super::row::{TableRow, as_map, parse_time, to_attributes, to_id, to_request};
+use super::row::{TableRow, as_map, parse_nested, to_request};
 use crate::collector::SpanCollector;
-use crate::json::plain::{as_list, parse_span_kind, parse_status_code, to_text};
+use crate::json::plain::{
+    as_list, parse_span_kind, parse_status_code, parse_time, to_id, to_key_values, to_text,
+};
 use crate::json::raw::parse_value;
 use crate::signature::SpanSignature;
 
@@ -44,13 +46,13 @@ pub(super) fn to_otlp(row: &TableRow, collector: &mut SpanCollector<'_>) -> Resu
     let to_event = |event: &Value| {
         let time = parse_time(&event["Timestamp"], "Events.Timestamp")?;
         let attributes =
-            to_attributes(&parse_attributes(&event["Attributes"], "Events.Attributes")?);
+            to_key_values(&parse_attributes(&event["Attributes"], "Events.Attributes")?);
         Ok(
             json!({ "timeUnixNano": time, "name": to_text(&event["Name"]), "attributes": attributes }),
         )
     };
     let to_link = |link: &Value| {
-        let attributes = to_attributes(&parse_attributes(&link["Attributes"], "Links.Attributes")?);
+        let attributes = to_key_values(&parse_attributes(&link["Attributes"], "Links.Attributes")?);
         Ok(json!({
             "traceId": to_id(&link["TraceId"], 32),
             "spanId": to_id(&link["SpanId"], 16),
@@ -73,13 +75,13 @@ pub(super) fn to_otlp(row: &TableRow, collector: &mut SpanCollector<'_>) -> Resu
         collector.warn("no_time_zone", message);
     }
     let attributes_in = |column: &str| parse_attributes(row.cell(column), column);
-    let attributes = to_attributes(&attributes_in("SpanAttributes")?);
+    let attributes = to_key_values(&attributes_in("SpanAttributes")?);
     let kind = row.parse_enum("SpanKind", parse_span_kind, collector);
     let code = row.parse_enum("StatusCode", parse_status_code, collector);
     let span = json!({
-        "traceId": to_id(row.cell("TraceId"), 32),
-        "spanId": to_id(row.cell("SpanId"), 16),
-        "parentSpanId": to_id(row.cell("ParentSpanId"), 16),
+        "traceId": row.id("TraceId", 32),
+        "spanId": row.id("SpanId", 16),
+        "parentSpanId": row.id("ParentSpanId", 16),
         "traceState": row.text("TraceState"),
         "name": row.text("SpanName"),
         "kind": kind,
@@ -96,12 +98,12 @@ pub(super) fn to_otlp(row: &TableRow, collector: &mut SpanCollector<'_>) -> Resu
 
 /// The objects in a column of the type `Nested`, which usually comes as an array for each of its fields.
 fn nested_rows(row: &TableRow, name: &str) -> Result<Vec<Value>, String> {
-    let mut objects = as_list(&row.parse_nested(name, parse_literal)?, name)?.to_vec();
-    for column in row.0.keys() {
+    let mut objects = as_list(&parse_nested(row.cell(name), name, parse_literal)?, name)?.to_vec();
+    for (column, cell) in &row.0 {
         let Some((_, field)) = column.split_once('.').filter(|(of, _)| *of == name) else {
             continue;
         };
-        let values = row.parse_nested(column, parse_literal)?;
+        let values = parse_nested(cell, column, parse_literal)?;
         let values = as_list(&values, column)?;
         objects.resize(objects.len().max(values.len()), json!({}));
         for (object, value) in objects.iter_mut().filter_map(Value::as_object_mut).zip(values) {
@@ -121,11 +123,7 @@ fn parse_attributes(cell: &Value, name: &str) -> Result<Map<String, Value>, Stri
             }
         }
     }
-    let value = match cell {
-        Value::String(text) if text.trim().is_empty() => Value::Null,
-        Value::String(text) => parse_literal(text).map_err(|error| format!("{name}: {error}"))?,
-        cell => cell.clone(),
-    };
+    let value = parse_nested(cell, name, parse_literal)?;
     let mut flat = Map::new();
     flatten("", as_map(value, name)?, &mut flat);
     Ok(flat)

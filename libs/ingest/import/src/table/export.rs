@@ -4,9 +4,11 @@ use bytes::Bytes;
 use clew_model::otlp::sampled::weight_from_trace_state;
 use serde_json::{Value, json};
 
-use super::row::{TableRow, as_map, to_attributes, to_id, to_request};
+use super::row::{TableRow, as_map, parse_nested, to_request};
 use crate::collector::SpanCollector;
-use crate::json::plain::{as_list, parse_span_kind, parse_status_code, to_text};
+use crate::json::plain::{
+    as_list, parse_span_kind, parse_status_code, to_id, to_key_values, to_text,
+};
 use crate::json::raw::parse_value;
 use crate::signature::SpanSignature;
 
@@ -33,9 +35,9 @@ pub(super) const EXPECTED_COLUMNS: [&str; 7] =
     ["parent_span_id", "kind", "status", "attributes", "resource_attributes", "events", "links"];
 
 pub(super) fn to_otlp(row: &TableRow, collector: &mut SpanCollector<'_>) -> Result<Bytes, String> {
-    let nested = |column: &str| row.parse_nested(column, parse_value);
+    let nested = |column: &str| parse_nested(row.cell(column), column, parse_value);
     let attributes_of = |owner: &Value| {
-        as_map(owner["attributes"].clone(), "attributes").map(|map| to_attributes(&map))
+        as_map(owner["attributes"].clone(), "attributes").map(|map| to_key_values(&map))
     };
     let (events, links) = (nested("events")?, nested("links")?);
     let events = as_list(&events, "events")?.iter().map(|event| {
@@ -49,7 +51,7 @@ pub(super) fn to_otlp(row: &TableRow, collector: &mut SpanCollector<'_>) -> Resu
     let (events, links) =
         (events.collect::<Result<Value, String>>()?, links.collect::<Result<Value, String>>()?);
     let (start, end) = row.parse_times("start", "duration_nanos")?;
-    let attributes = to_attributes(&as_map(nested("attributes")?, "attributes")?);
+    let attributes = to_key_values(&as_map(nested("attributes")?, "attributes")?);
     let kind = row.parse_enum("kind", parse_span_kind, collector);
     let code = row.parse_enum("status", parse_status_code, collector);
     let trace_state = row.text("trace_state");
@@ -60,9 +62,9 @@ pub(super) fn to_otlp(row: &TableRow, collector: &mut SpanCollector<'_>) -> Resu
         collector.warn("weight", message);
     }
     let span = json!({
-        "traceId": to_id(row.cell("trace_id"), 32),
-        "spanId": to_id(row.cell("span_id"), 16),
-        "parentSpanId": to_id(row.cell("parent_span_id"), 16),
+        "traceId": row.id("trace_id", 32),
+        "spanId": row.id("span_id", 16),
+        "parentSpanId": row.id("parent_span_id", 16),
         "traceState": trace_state,
         "name": row.text("name"),
         "kind": kind,

@@ -4,13 +4,12 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use clew_model::semconv::SERVICE_NAME;
-use clew_model::time::parse_timestamp;
 use serde_json::{Map, Value, json};
 
 use super::TableLayout;
 use crate::collector::SpanCollector;
-use crate::json::plain::{to_key_value, to_text};
-use crate::json::transcode::{pad_id, transcode_request};
+use crate::json::plain::{parse_time, to_id, to_key_values, to_text};
+use crate::json::transcode::transcode_request;
 
 /// The cells of a row by column.
 pub(crate) struct TableRow(pub(crate) BTreeMap<&'static str, Value>);
@@ -33,6 +32,10 @@ impl TableRow {
         to_text(self.cell(column))
     }
 
+    pub(crate) fn id(&self, column: &str, digits: usize) -> String {
+        to_id(self.cell(column), digits)
+    }
+
     /// An unknown value is reported and left unset, because the span is worth more than the cell.
     pub(crate) fn parse_enum(
         &self,
@@ -48,19 +51,6 @@ impl TableRow {
         })
     }
 
-    /// A cell with a list or a map. If it is text, `parse` reads it.
-    pub(super) fn parse_nested(
-        &self,
-        column: &str,
-        parse: fn(&str) -> Result<Value, String>,
-    ) -> Result<Value, String> {
-        match self.cell(column) {
-            Value::String(text) if text.trim().is_empty() => Ok(Value::Null),
-            Value::String(text) => parse(text).map_err(|error| format!("{column}: {error}")),
-            cell => Ok(cell.clone()),
-        }
-    }
-
     /// The start and the end of the span.
     pub(super) fn parse_times(&self, start: &str, duration: &str) -> Result<(u64, u64), String> {
         let (start, text) = (parse_time(self.cell(start), start)?, self.text(duration));
@@ -71,14 +61,17 @@ impl TableRow {
     }
 }
 
-/// `name` is for the error.
-pub(super) fn parse_time(cell: &Value, name: &str) -> Result<u64, String> {
-    parse_timestamp(&to_text(cell)).map(|time| time.0).map_err(|error| format!("{name}: {error}"))
-}
-
-/// A spreadsheet drops the leading zeros of an ID that has only digits.
-pub(super) fn to_id(cell: &Value, digits: usize) -> String {
-    pad_id(to_text(cell).trim(), digits)
+/// A cell with a list or a map. If it is text, `parse` reads it. `name` is for the error.
+pub(crate) fn parse_nested(
+    cell: &Value,
+    name: &str,
+    parse: fn(&str) -> Result<Value, String>,
+) -> Result<Value, String> {
+    match cell {
+        Value::String(text) if text.trim().is_empty() => Ok(Value::Null),
+        Value::String(text) => parse(text).map_err(|error| format!("{name}: {error}")),
+        cell => Ok(cell.clone()),
+    }
 }
 
 /// The members of an object that may be missing. `name` is for the error.
@@ -88,10 +81,6 @@ pub(super) fn as_map(value: Value, name: &str) -> Result<Map<String, Value>, Str
         Value::Object(members) => Ok(members),
         _ => Err(format!("{name} is not a map")),
     }
-}
-
-pub(super) fn to_attributes(members: &Map<String, Value>) -> Vec<Value> {
-    members.iter().map(|(key, value)| to_key_value(key, value)).collect()
 }
 
 /// A request with one span. `service` counts if the resource names none.
@@ -105,7 +94,7 @@ pub(super) fn to_request(
         resource.entry(SERVICE_NAME).or_insert(service.into());
     }
     let request = json!({ "resourceSpans": [{
-        "resource": { "attributes": to_attributes(&resource) },
+        "resource": { "attributes": to_key_values(&resource) },
         "scopeSpans": [{ "scope": scope, "spans": [span] }],
     }] });
     transcode_request(&request.to_string())
