@@ -24,11 +24,13 @@ pub(crate) async fn follow_leadership(raft: &Raft, leadership: watch::Sender<Lea
     loop {
         let now = {
             let metrics = metrics.borrow_and_update();
+            // After a restart, the saved vote of a former leader names it until it is elected again.
             let leader = metrics.vote.committed.then_some(metrics.vote.leader_id.node_id);
+            let leader = leader.filter(|id| *id != metrics.id || metrics.state.is_leader());
             Leadership {
                 term: metrics.vote.leader_id.term,
                 leader: leader.map(ReplicaId),
-                is_leader: leader == Some(metrics.id) && metrics.state.is_leader(),
+                is_leader: leader == Some(metrics.id),
             }
         };
         leadership.send_if_modified(|before| std::mem::replace(before, now) != now);
