@@ -18,8 +18,8 @@ use clew_slo::Slo;
 use http::StatusCode;
 
 use crate::comparison::{ComparedPeriods, parse_comparison, validate_filter};
-use crate::http::error::ApiError;
-use crate::http::query::{QueryHandler, QueryOutcome};
+use crate::http::error::{ApiError, QueryOutcome};
+use crate::http::query::QueryHandler;
 use crate::http::query_string::QueryParams;
 use crate::http::results_cache::CacheableResult;
 use crate::incidents::mark_expected_causes;

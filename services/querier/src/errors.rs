@@ -20,8 +20,8 @@ use clew_model::{TenantId, UnixNanos};
 use clew_rollup::ServiceIdentity;
 
 use crate::comparison::{ComparedPeriods, parse_comparison, validate_filter};
-use crate::http::error::ApiError;
-use crate::http::query::{QueryHandler, QueryOutcome};
+use crate::http::error::{ApiError, QueryOutcome};
+use crate::http::query::QueryHandler;
 use crate::http::query_string::QueryParams;
 use crate::mutes::mark_muted_groups;
 use crate::scope::{resolve_scope, resolve_service};

@@ -29,9 +29,8 @@ use self::redirect::UiRedirect;
 pub use self::ui::{JaegerUi, JaegerUiError};
 use crate::http::admission::try_run_limited;
 use crate::http::body::receive_body;
-use crate::http::error::ApiError;
+use crate::http::error::{ApiError, QueryOutcome};
 use crate::http::partial::{PartialMark, TRACE_TOO_LARGE};
-use crate::http::query::QueryOutcome;
 use crate::state::QuerierState;
 use crate::trace_reader::{FetchedTrace, TraceReader};
 

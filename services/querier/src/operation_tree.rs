@@ -8,8 +8,8 @@ use clew_model::TenantId;
 use clew_rollup::truncate_text;
 
 use crate::comparison::{ComparedPeriods, parse_comparison};
-use crate::http::error::ApiError;
-use crate::http::query::{QueryHandler, QueryOutcome};
+use crate::http::error::{ApiError, QueryOutcome};
+use crate::http::query::QueryHandler;
 use crate::http::query_string::QueryParams;
 use crate::scope::{resolve_scope, resolve_service};
 use crate::state::QuerierState;

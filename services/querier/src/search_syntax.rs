@@ -16,8 +16,8 @@ use clew_search_syntax::{
 };
 use clew_traceql::{AttributeScope, tag_filter};
 
-use crate::http::error::ApiError;
-use crate::http::query::{QueryHandler, QueryOutcome};
+use crate::http::error::{ApiError, QueryOutcome};
+use crate::http::query::QueryHandler;
 use crate::http::query_string::QueryParams;
 use crate::scope::resolve_scope;
 use crate::services::resolve_minutes;

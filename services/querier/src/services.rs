@@ -21,8 +21,8 @@ use clew_rollup::{Minute, truncate_text};
 use clew_runtime::{ServiceError, memory_budget};
 
 use crate::comparison::overlapped_minutes;
-use crate::http::error::ApiError;
-use crate::http::query::{QueryHandler, QueryOutcome};
+use crate::http::error::{ApiError, QueryOutcome};
+use crate::http::query::QueryHandler;
 use crate::http::query_string::QueryParams;
 use crate::http::results_cache::CacheableResult;
 use crate::owners::add_owners;

@@ -7,7 +7,7 @@ use clew_analysis::services::DetectedSampler;
 use clew_model::TenantId;
 use clew_rollup::Minute;
 
-use crate::http::query::QueryOutcome;
+use crate::http::error::QueryOutcome;
 use crate::http::results_cache::CacheableResult;
 use crate::state::QuerierState;
 

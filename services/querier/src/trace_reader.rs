@@ -21,9 +21,8 @@ use clew_traceql::{FieldExpr, FieldRef};
 use futures::{Stream, StreamExt as _, TryStreamExt as _};
 use http::HeaderMap;
 
-use crate::http::error::ApiError;
+use crate::http::error::{ApiError, QueryOutcome};
 use crate::http::partial::{PartialMark, PartialResponsePolicy, SEARCH_TIMEOUT, TRACE_TOO_LARGE};
-use crate::http::query::QueryOutcome;
 use crate::http::query_string::saturating_nanos;
 use crate::http::reserved_body::ResponseBuffer;
 use crate::http::tenant::request_tenants;

@@ -6,8 +6,8 @@ use clew_api::usage::{USAGE_LIMIT, UsageQuery};
 use clew_model::TenantId;
 use clew_sampling::format_age;
 
-use crate::http::error::ApiError;
-use crate::http::query::{QueryHandler, QueryOutcome};
+use crate::http::error::{ApiError, QueryOutcome};
+use crate::http::query::QueryHandler;
 use crate::http::query_string::QueryParams;
 use crate::scope::{resolve_scope, resolve_service};
 use crate::services::resolve_minutes;

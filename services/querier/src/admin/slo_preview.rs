@@ -11,8 +11,8 @@ use clew_model::{TenantId, TimeRange, UnixNanos};
 use clew_rollup::{MINUTE_NANOS, Minute, RollupSelection, to_minute};
 use clew_slo::{RollupIndicator, Slo, StepCounts};
 
-use crate::http::error::ApiError;
-use crate::http::query::{QueryHandler, QueryOutcome};
+use crate::http::error::{ApiError, QueryOutcome};
+use crate::http::query::QueryHandler;
 use crate::http::query_string::QueryParams;
 use crate::state::QuerierState;
 

@@ -26,9 +26,9 @@ use http::{Method, StatusCode};
 
 use crate::http::admission::run_limited;
 use crate::http::body::parse_document;
-use crate::http::error::ApiError;
+use crate::http::error::{ApiError, QueryOutcome};
 use crate::http::precondition::{change_error, check_precondition, with_etag};
-use crate::http::query::{QueryHandler, QueryOutcome};
+use crate::http::query::QueryHandler;
 use crate::http::query_string::QueryParams;
 use crate::http::response::serialize_json;
 use crate::http::tenant::single_tenant;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use axum::response::{IntoResponse, Response};
 use clew_api::params::{ParamError, TenantsError};
-use clew_coordinator::{TenantLimit, is_evaluation_error};
+use clew_coordinator::{PartialResult, TenantLimit, is_evaluation_error};
 use clew_model::{ErrorKind, TenantError};
 use clew_runtime::error::http_status;
 use clew_runtime::units::HumanDuration;
@@ -13,6 +13,9 @@ use http::{HeaderValue, Method, StatusCode, header};
 
 /// The default for `Retry-After`.
 const RETRY_AFTER_DEFAULT: Duration = Duration::from_secs(1);
+
+/// A response, with the sources that are missing from it.
+pub(crate) type QueryOutcome<T> = Result<PartialResult<T>, ApiError>;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct ApiError {

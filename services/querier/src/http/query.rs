@@ -12,16 +12,13 @@ use http::header;
 use http::request::Parts;
 
 use super::admission::run_limited;
-use super::error::ApiError;
+use super::error::{ApiError, QueryOutcome};
 use super::freshness::accept_max_age;
 use super::query_string::QueryParams;
 use super::response::{encoding_error, json};
 use super::results_cache::{CachedResult, ResultKey};
 use super::tenant::request_tenants;
 use crate::state::QuerierState;
-
-/// A response, with the sources that are missing from it.
-pub(crate) type QueryOutcome<T> = Result<PartialResult<T>, ApiError>;
 
 /// The server's side of a query.
 pub(crate) trait QueryHandler: ApiQuery + Sized {

@@ -18,8 +18,7 @@ use clew_rollup::MINUTE_NANOS;
 use clew_runtime::Clock;
 use parking_lot::Mutex;
 
-use super::error::ApiError;
-use super::query::QueryOutcome;
+use super::error::{ApiError, QueryOutcome};
 use super::query_string::QueryParams;
 
 /// A response counts with at least this size, which limits their number.

@@ -23,8 +23,7 @@ use serde_json::json;
 use super::params::{JaegerParams, required};
 use super::v1::encode;
 use super::{shown_service, stored_service};
-use crate::http::error::ApiError;
-use crate::http::query::QueryOutcome;
+use crate::http::error::{ApiError, QueryOutcome};
 use crate::http::query_string::saturating_nanos;
 use crate::trace_reader::TraceReader;
 

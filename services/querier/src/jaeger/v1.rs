@@ -17,8 +17,7 @@ use serde_json::{Value, json};
 use super::filter::JaegerFilter;
 use super::params::{JaegerParams, parse_trace_id};
 use super::{find_trace, shown_service, stored_service};
-use crate::http::error::ApiError;
-use crate::http::query::QueryOutcome;
+use crate::http::error::{ApiError, QueryOutcome};
 use crate::http::response::{encoding_error, json, with_weight_header};
 use crate::trace_reader::{FetchedTrace, TraceReader, TraceSearch, fetched_bytes};
 

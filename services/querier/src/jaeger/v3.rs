@@ -16,8 +16,7 @@ use super::filter::JaegerFilter;
 use super::params::{JaegerParams, required};
 use super::v1::{DependencyLink, list_links, list_operations};
 use super::{find_trace, shown_service};
-use crate::http::error::ApiError;
-use crate::http::query::QueryOutcome;
+use crate::http::error::{ApiError, QueryOutcome};
 use crate::http::response::{json, serialize_json, with_weight_header};
 use crate::trace_reader::{FetchedTrace, TraceReader, TraceSearch};
 

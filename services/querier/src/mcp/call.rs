@@ -14,9 +14,9 @@ use super::arguments::{TimeWindow, ToolArguments};
 use super::definition::ToolDefinition;
 use super::origin::ui_base_url;
 use crate::http::admission::run_admitted;
-use crate::http::error::ApiError;
+use crate::http::error::{ApiError, QueryOutcome};
 use crate::http::partial::PartialResponsePolicy;
-use crate::http::query::{QueryHandler, QueryOutcome};
+use crate::http::query::QueryHandler;
 use crate::http::tenant::request_tenants;
 use crate::state::QuerierState;
 

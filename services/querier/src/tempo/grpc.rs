@@ -36,10 +36,9 @@ use super::params::{parse_grpc_search, parse_grpc_tag_names, parse_grpc_tag_valu
 use super::responses::{self, MetricsResult, SearchPolicy};
 use crate::config::QuerierConfig;
 use crate::http::admission::run_admitted;
-use crate::http::error::ApiError;
+use crate::http::error::{ApiError, QueryOutcome};
 use crate::http::freshness::accepted_age;
 use crate::http::partial::PartialResponsePolicy;
-use crate::http::query::QueryOutcome;
 use crate::http::tenant::request_tenants;
 use crate::state::QuerierState;
 

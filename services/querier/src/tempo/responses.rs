@@ -29,9 +29,8 @@ use self::indexed_part::or_indexed_part;
 use super::client_options::ResponseFields;
 use super::encode::INTRINSIC_NAMES;
 use super::paging::{encode_cursor, encode_resuming_cursor};
-use crate::http::error::ApiError;
+use crate::http::error::{ApiError, QueryOutcome};
 use crate::http::partial::{PartialResponsePolicy, SEARCH_TIMEOUT};
-use crate::http::query::QueryOutcome;
 use crate::state::QuerierState;
 
 /// Series take up this many times more space in memory than as a message.

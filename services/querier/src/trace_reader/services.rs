@@ -18,8 +18,7 @@ use clew_traceql::{CompareOp, FieldExpr, FieldRef, Intrinsic, SpanKind, Static};
 
 use super::TraceReader;
 use super::conditions::{compare_intrinsic, is_service, service_field};
-use crate::http::error::ApiError;
-use crate::http::query::QueryOutcome;
+use crate::http::error::{ApiError, QueryOutcome};
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct SpanOperation {

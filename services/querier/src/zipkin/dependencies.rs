@@ -20,8 +20,7 @@ use clew_runtime::{ServiceError, memory_budget};
 use clew_zipkin::keys;
 use serde::Serialize;
 
-use crate::http::error::ApiError;
-use crate::http::query::QueryOutcome;
+use crate::http::error::{ApiError, QueryOutcome};
 use crate::http::response::encoding_error;
 use crate::trace_reader::TraceReader;
 use crate::trace_reader::services::totals;
