@@ -65,7 +65,7 @@ mod tests {
     fn no_port_is_exposed_by_default() {
         let yaml = load(&[]).to_yaml().unwrap();
         let addresses = yaml.lines().filter_map(|line| line.split_once("addr: "));
-        let addresses = Vec::from_iter(addresses.map(|(_, addr)| addr).filter(|it| *it != "''"));
+        let addresses = Vec::from_iter(addresses.map(|(_, addr)| addr).filter(|it| *it != r#""""#));
         assert_eq!(addresses.len(), 10);
         assert!(addresses.iter().all(|addr| addr.starts_with("127.0.0.1:")), "{addresses:?}");
     }

@@ -1,6 +1,5 @@
 //! Tests of decompression.
 
-#[path = "../../tests/ingest/encoders.rs"]
 mod encoders;
 
 use std::io::Write;

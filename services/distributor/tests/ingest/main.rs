@@ -5,6 +5,7 @@
 
 mod cluster;
 mod combining;
+#[path = "../../src/compression/tests/encoders.rs"]
 mod encoders;
 mod faults;
 mod formats;

@@ -1,4 +1,4 @@
-//! The compression formats of senders. The unit tests of decompression include this file, too.
+//! The compression formats of senders. The integration tests include this file, too.
 
 use std::io::Write;
 
