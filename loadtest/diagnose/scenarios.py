@@ -98,7 +98,7 @@ SCENARIOS = {
         [ExpectedCause(["wait"], ["orders"], fields={"callee": "ordersdb"})],
     ),
     "heavy-customer": Scenario(
-        [Fault("repeat", "ordersdb", 60, is_of_customer=True), Fault("customer", "frontend", 4)],
+        [Fault("repeat", "ordersdb", 30, is_of_customer=True), Fault("customer", "frontend", 4)],
         [ExpectedCause(["more_calls"], ["ordersdb"], [HEAVY_CUSTOMER])],
         involved=["orders"],
     ),

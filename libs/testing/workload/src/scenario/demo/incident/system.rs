@@ -12,6 +12,7 @@ pub(super) const WAIT: &str = "wait";
 /// Each of its replicas is a shard.
 pub(super) const INDEX: &str = "index";
 
+const CUSTOMER: &str = "SELECT name, currency FROM customers WHERE id = $1";
 const PODS: u64 = 6;
 const SHARDS: u8 = 4;
 
@@ -33,6 +34,9 @@ pub(super) fn build_shop() -> RandomSystem {
     }
     let query = add_operation(&mut shop, INDEX, "shop.Index/Query", 14.0);
     call_first(&mut shop, "search", &vec![query; SHARDS.into()]);
+    // Only with a second query can a wait for connections be told from slower code.
+    let customer = add_operation(&mut shop, "ordersdb", CUSTOMER, 4.0);
+    call_first(&mut shop, "orders", &[customer]);
     for (service, name, ms) in [
         ("frontend", "load session", 4.0),
         ("recommendations", "rank products", 7.0),
