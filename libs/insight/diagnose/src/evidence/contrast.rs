@@ -90,7 +90,6 @@ pub(super) fn find_attributes<'a>(
 ) -> AttributeFinding<'a> {
     let all = |group: &'a [SpanObservation]| any_per_request(&Vec::from_iter(group));
     let comparable = |group: &'a [SpanObservation]| any_per_request(&groups.comparable(group));
-    let affected = worst_per_request(&groups.affected);
     let (mut finding, before, now) = match kind {
         CauseKind::Traffic => {
             let (before, now) = (all(&sample.baseline), all(&sample.now));
@@ -100,6 +99,7 @@ pub(super) fn find_attributes<'a>(
             (AttributeFinding { conditions: Vec::new(), ..finding }, before, now)
         }
         CauseKind::Mix => {
+            let affected = worst_per_request(&groups.affected);
             let before = groups.comparable(sample.baseline.iter().chain(&sample.baseline_suspects));
             // Requests of other kinds differ in many ways, of which only the sender matters.
             let table = match before.len() >= 2 * REQUESTS_MIN {
@@ -109,6 +109,9 @@ pub(super) fn find_attributes<'a>(
             (ValueSearch { table, coverage_min: COVERAGE_MIN }.run(), before, affected)
         }
         _ => {
+            // Chosen like the normal ones. The worst span of a request is mostly its slowest
+            // statement, which would then seem to mark the affected.
+            let affected = any_per_request(&groups.affected);
             let (before, now) = (comparable(&sample.baseline), comparable(&sample.now));
             let has_grown = |value: &AttributeValue| {
                 changed_frequency(value, &before, &now).is_some_and(|(before, now)| now > before)

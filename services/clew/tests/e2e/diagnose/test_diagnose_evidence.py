@@ -2,7 +2,9 @@
 
 import re
 
-from ledger import CLIENT, attribute
+import pytest
+
+from ledger import CLIENT, MINUTE, attribute
 from map_traces import Traces
 
 MINUTES, FAULT_MINUTES, PER_MINUTE = 22, 6, 40
@@ -10,9 +12,10 @@ SELECT = 'select * from "products" where "id" = $1'
 INSERT = 'insert into "orders" ("product") values ($1)'
 
 
-def diagnose(server, fault):
+def diagnose(server, fault, second=50):
     """`fault` gives the milliseconds of a statement of a customer, and the message with which it fails."""
     traces = Traces(server)
+    traces.now -= (traces.now - second * 10**9) % MINUTE
     for ago in range(1, MINUTES):
         for at in range(PER_MINUTE):
             customer = "initech" if at % 10 == 0 else f"c{at % 7}"
@@ -37,8 +40,10 @@ def diagnose(server, fault):
     return server.get_json("/api/diagnose", start=now - 60 * MINUTES, end=now)["causes"][0]
 
 
-def test_a_customer_in_a_header_of_the_proxy_is_named_with_its_latency(server):
-    cause = diagnose(server, lambda customer, _: customer == "initech" and (1_500, ""))
+@pytest.mark.parametrize("second", [5, 30, 50])
+def test_a_customer_in_a_header_of_the_proxy_is_named_with_its_latency(server, second):
+    cause = diagnose(server, lambda customer, _: customer == "initech" and (1_500, ""), second)
+    assert [only["value"] for only in cause["only"]] == ["initech"], cause
     assert re.search(r"take (1\.5|3\.0) s instead of .*x-customer = initech|x-customer = initech take 3\.0 s",
                      cause["headline"]), cause
     assert "these requests take 3.0 s instead of" in cause["summary"], cause
