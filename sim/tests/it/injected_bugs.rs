@@ -22,7 +22,6 @@ fn cheapest_options(name: &str) -> &'static str {
         | "span_parts_replace" => "--layout single --seconds 5",
         "no_drain"
         | "checkpoint_without_retractions"
-        | "incomplete_retraction"
         | "joined_for_ever"
         | "changes_without_retractions"
         | "head_sums_of_deleted"
@@ -31,6 +30,7 @@ fn cheapest_options(name: &str) -> &'static str {
         | "moved_is_split"
         | "probe_without_head"
         | "merge_without_probe" => "--layout single --seconds 5 --from 2",
+        "incomplete_retraction" => "--layout single --seconds 5 --from 6",
         "no_lease" | "former_home_unmarked" | "head_sums_without_shard" => {
             "--layout separate --seconds 5 --from 2"
         }
