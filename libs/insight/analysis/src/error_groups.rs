@@ -23,14 +23,12 @@ use clew_diagnose::errors::{
 };
 use clew_model::semconv::{ErrorDescription, TraceFailure};
 use clew_model::time::HOUR_MINUTES;
-use clew_model::{TimeRange, UnixNanos};
 use clew_rollup::{FailureSeries, Minute, ServiceIdentity, ServiceScope};
 use clew_runtime::ServiceError;
 use clew_runtime::memory_budget::{self, MemoryReservation};
 
 use self::filters::SamplingStratum;
 use self::filters::group_filter;
-use crate::minutes::{start_of, to_nanos};
 use crate::reader::TenantReader;
 
 /// The default baseline is as long as the window, but at least this many minutes.
@@ -323,9 +321,4 @@ fn rank(groups: &mut [ReportedGroup]) {
         // Positive floats are ordered like their bits.
         (urgency, std::cmp::Reverse(reported.group.stats.count().to_bits()))
     });
-}
-
-fn time_range(minutes: &Range<Minute>) -> TimeRange {
-    let end = UnixNanos(to_nanos(minutes.end).saturating_sub(1).max(1));
-    TimeRange { start: start_of(minutes.start), end }
 }

@@ -1,5 +1,7 @@
 //! Converts the minutes of rollups to times.
 
+use std::ops::Range;
+
 use clew_model::{TimeRange, UnixNanos};
 use clew_rollup::{MINUTE_NANOS, Minute};
 
@@ -11,7 +13,22 @@ pub(crate) fn start_of(minute: Minute) -> UnixNanos {
     UnixNanos(to_nanos(minute))
 }
 
-/// The time range from the start of minute `from` to the start of minute `to`.
-pub(crate) fn time_range(from: Minute, to: Minute) -> TimeRange {
-    TimeRange { start: UnixNanos(to_nanos(from).saturating_add(1)), end: start_of(to) }
+/// The times that rollups count in these minutes.
+pub(crate) fn time_range(minutes: &Range<Minute>) -> TimeRange {
+    // In a request, an end of zero means no limit.
+    let end = UnixNanos(to_nanos(minutes.end).max(1));
+    TimeRange { start: UnixNanos(to_nanos(minutes.start).saturating_add(1)), end }
+}
+
+#[cfg(test)]
+mod tests {
+    use clew_rollup::to_minute;
+
+    use super::*;
+
+    #[test]
+    fn a_time_range_has_exactly_the_times_of_its_minutes() {
+        let TimeRange { start, end } = time_range(&(5..8));
+        assert_eq!([start.0 - 1, start.0, end.0, end.0 + 1].map(to_minute), [4, 5, 7, 8]);
+    }
 }

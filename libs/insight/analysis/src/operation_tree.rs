@@ -187,7 +187,7 @@ impl EndpointScan<'_> {
             "{{ {} }}",
             all_of(conditions.chain(request.scope.condition()).chain(duration))
         );
-        let range = time_range(minutes.start, minutes.end);
+        let range = time_range(minutes);
         let starts = range.start.0..range.end.0.saturating_add(1);
         let period = SampledPeriod {
             is_baseline,

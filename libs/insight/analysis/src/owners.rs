@@ -44,7 +44,7 @@ pub async fn find_owners(
             earliest = recent;
         }
     }
-    let any = trace_search(&format!("{{ {has_owner} }}"), time_range(earliest, minutes.end), 1);
+    let any = trace_search(&format!("{{ {has_owner} }}"), time_range(&(earliest..minutes.end)), 1);
     let any = SearchRequest { exemplars_only: true, ..any };
     if reader.search(&any).await?.value.response.traces.is_empty() {
         return Ok(owners);

@@ -195,7 +195,7 @@ impl TenantReader<'_> {
 
     /// Whether some minutes have so many spans that a first view of them should not read all.
     pub(crate) async fn has_many_spans(self, minutes: &Range<Minute>) -> Result<bool> {
-        let range = crate::minutes::time_range(minutes.start, minutes.end);
+        let range = crate::minutes::time_range(minutes);
         self.coordinator.has_many_spans(self.tenants, range).await
     }
 

@@ -28,7 +28,7 @@ pub use self::forecast::{ForecastRequest, ForecastSubject, forecast_sampling};
 pub use self::sample_cache::UsageSampleCache;
 use self::sample_cache::{CachedSample, SampleOrigin};
 use crate::TenantReader;
-use crate::minutes::start_of;
+use crate::minutes::time_range;
 use crate::requests::select_counts;
 use crate::services::suggest;
 
@@ -110,10 +110,6 @@ struct UsageScan<'a> {
     deadline: Duration,
     missing: MissingSources,
     reservations: Vec<MemoryReservation>,
-}
-
-fn time_range(minutes: &Range<Minute>) -> TimeRange {
-    TimeRange { start: start_of(minutes.start), end: start_of(minutes.end) }
 }
 
 fn narrow(all: RollupSelection, service: Option<&str>, scope: &ServiceScope) -> RollupSelection {

@@ -201,7 +201,7 @@ async fn partition_bad_traces(
     minutes: &Range<Minute>,
     missing: &mut MissingSources,
 ) -> Result<(Vec<String>, Vec<String>), ServiceError> {
-    let whole = time_range(minutes.start, minutes.end);
+    let whole = time_range(minutes);
     // Traces that arrive between the two searches would displace those of the first from the second.
     // So the last seconds are left out if there are enough traces without them.
     let settled = UnixNanos(reader.now().0.saturating_sub(SETTLED_NANOS));

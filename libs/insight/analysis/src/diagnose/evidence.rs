@@ -142,7 +142,7 @@ async fn collect(
     let sampler = |minutes: &Range<Minute>| PeriodSampler {
         reader,
         cause,
-        range: time_range(minutes.start, minutes.end),
+        range: time_range(minutes),
         slices: size.slices,
         read: BTreeSet::new(),
         reservations: Vec::new(),

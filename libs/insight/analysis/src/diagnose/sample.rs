@@ -114,18 +114,15 @@ impl<'a> TraceSampler<'a> {
         minutes: Range<Minute>,
         missing: &mut MissingSources,
     ) -> Result<Rollup, ServiceError> {
-        self.reader
-            .span_coverage(time_range(minutes.start, minutes.end), missing)
-            .await?
-            .report(missing);
+        self.reader.span_coverage(time_range(&minutes), missing).await?.report(missing);
         let size = u32::try_from(minutes.len()).unwrap_or(u32::MAX).div_ceil(PARTS_MAX).max(1);
         // If there are few traces, one search finds them for all parts.
         let limit = TRACES * PARTS_MAX;
-        let all = self.search(time_range(minutes.start, minutes.end), limit, missing).await?;
+        let all = self.search(time_range(&minutes), limit, missing).await?;
         let is_complete = all.len() < limit as usize;
         let mut sum = PartialRollup::default();
         for from in minutes.clone().step_by(size as usize) {
-            let range = time_range(from, from.saturating_add(size).min(minutes.end));
+            let range = time_range(&(from..from.saturating_add(size).min(minutes.end)));
             let found = match is_complete {
                 true => newest_in(&all, range),
                 false => {
@@ -216,9 +213,9 @@ mod tests {
             ..TraceSearchMetadata::default()
         };
         let all = [200, 121, 120, 59, 58].map(trace);
-        assert_eq!(newest_in(&all, time_range(1, 2)), [120, 59].map(trace));
+        assert_eq!(newest_in(&all, time_range(&(1..2))), [120, 59].map(trace));
         let many = Vec::from_iter((61..=120).rev().map(trace));
-        assert_eq!(newest_in(&many, time_range(1, 2)), many[..TRACES as usize]);
+        assert_eq!(newest_in(&many, time_range(&(1..2))), many[..TRACES as usize]);
     }
 
     #[test]

@@ -11,7 +11,8 @@ use clew_rollup::{
 use clew_runtime::ServiceError;
 
 use super::filters::SamplingStratum;
-use super::{ErrorScan, ErrorsRequest, time_range};
+use super::{ErrorScan, ErrorsRequest};
+use crate::minutes::time_range;
 use crate::requests::select_counts;
 
 /// How far the counts of a rollup are from numbers of spans.

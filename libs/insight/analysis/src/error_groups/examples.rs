@@ -9,7 +9,8 @@ use clew_model::{Trace, TraceId};
 use clew_runtime::ServiceError;
 
 use super::filters::{site_filter, within_traces};
-use super::{ErrorScan, ReportedGroup, time_range};
+use super::{ErrorScan, ReportedGroup};
+use crate::minutes::time_range;
 
 /// This many groups have all their examples read. For the others, one is enough unless some are
 /// gone.

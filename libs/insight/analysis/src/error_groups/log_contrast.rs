@@ -14,7 +14,8 @@ use clew_model::semconv::{CountingRules, ErrorDescription, ErrorSource, LogRecor
 use clew_runtime::ServiceError;
 
 use super::filters::site_filter;
-use super::{ErrorScan, ReportedGroup, time_range};
+use super::{ErrorScan, ReportedGroup};
+use crate::minutes::time_range;
 
 /// Number of sites whose successful requests are read, and of traces for each.
 const SITES_MAX: usize = 8;

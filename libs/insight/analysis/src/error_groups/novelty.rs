@@ -13,7 +13,8 @@ use clew_runtime::ServiceError;
 
 use super::activity::PeriodActivity;
 use super::filters::{wide_group_filter, within_traces};
-use super::{ErrorScan, ReportedGroup, time_range};
+use super::{ErrorScan, ReportedGroup};
+use crate::minutes::time_range;
 use crate::requests::trace_search;
 
 const HISTORY_MINUTES: u32 = 7 * 24 * HOUR_MINUTES;

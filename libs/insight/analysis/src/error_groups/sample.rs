@@ -20,8 +20,9 @@ use clew_rollup::{Minute, RollupOptions, RollupSelection, RollupSeries, SeriesFa
 use clew_runtime::ServiceError;
 use clew_traceql::{CompareOp, FieldExpr, FieldRef, Intrinsic, SpanStatus, Static};
 
+use super::ErrorScan;
 use super::filters::{SamplingStratum, stratum_filter, within_traces};
-use super::{ErrorScan, time_range};
+use crate::minutes::time_range;
 use crate::minutes::to_nanos;
 use crate::requests::select_counts;
 

@@ -295,7 +295,7 @@ async fn search(
 }
 
 fn traces_request(query: &str, Range { start, end }: Range<Minute>) -> SearchRequest {
-    trace_search(query, time_range(start, end.max(start + 1)), TRACES)
+    trace_search(query, time_range(&(start..end.max(start + 1))), TRACES)
 }
 
 /// The traces of a search, unless too many may be missing. Each shard has a fair sample, so the others

@@ -22,8 +22,9 @@ use clew_sampling::{
 use clew_traceql::Query;
 use clew_usage::{RetentionPolicy, UsageTotals};
 
-use super::{Result, UsageRequest, UsageScan, time_range};
+use super::{Result, UsageRequest, UsageScan};
 use crate::TenantReader;
+use crate::minutes::time_range;
 
 /// The sample has at most this many traces, and fewer if these would have more than [`SPANS_MAX`].
 const TRACES_MAX: f64 = 5_000.0;

@@ -115,7 +115,7 @@ impl<'a> EdgeSampler<'a> {
         // Edges are sorted by their traffic, so those in one search are about equally busy.
         probes.sort_unstable();
         let Some((first, last)) = probes.first().zip(probes.last()) else { return Ok(Vec::new()) };
-        let range = time_range(first.minute, last.minute + 1);
+        let range = time_range(&(first.minute..last.minute + 1));
         for _ in 0..ROUNDS {
             let by_minute = probes.chunk_by(|a, b| a.minute == b.minute);
             let groups = Vec::from_iter(by_minute.flat_map(|of| of.chunks(EDGES_PER_SEARCH)));
@@ -148,7 +148,7 @@ impl<'a> EdgeSampler<'a> {
         };
         ConsumerSearch {
             condition: any_of(BTreeSet::from_iter(probes.iter().map(condition))),
-            range: time_range(probes[0].minute, probes[0].minute + 1),
+            range: time_range(&(probes[0].minute..probes[0].minute + 1)),
             traces: probes.iter().map(|probe| probe.traces).sum(),
         }
     }
