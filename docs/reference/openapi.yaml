@@ -4268,7 +4268,7 @@ components:
         total: {"type":"integer","format":"int64","minimum":0}
         sli: {"type":["number","null"],"format":"double"}
         budgetLeft: {"type":"number","format":"double","description":"The share of the error budget that is left, or below 0."}
-        health: {"description":"Older servers have none.","$ref":"#/components/schemas/SloHealth"}
+        health: {"$ref":"#/components/schemas/SloHealth"}
         page: {"type":"boolean"}
         ticket: {"type":"boolean"}
         absent: {"type":"boolean","description":"Whether the requests have stopped."}
@@ -4281,7 +4281,7 @@ components:
         absentSince: {"type":"integer","format":"int64","minimum":0}
         effectiveThresholdSeconds: {"type":"number","format":"double","description":"Only if it differs from the written one."}
         note: {"type":["string","null"]}
-      required: ["name","service","description","target","windowSeconds","since","source","good","total","sli","budgetLeft","page","ticket","absent","incomplete","windows","query"]
+      required: ["name","service","description","target","windowSeconds","since","source","good","total","sli","budgetLeft","health","page","ticket","absent","incomplete","windows","query"]
       description: "The current state of an SLO."
     SloSource:
       type: "string"
@@ -4500,7 +4500,7 @@ components:
         estimated: {"type":"boolean","description":"Whether the bytes are an estimate. Those of attributes always are."}
         series: {"type":"array","items":{"type":"integer","format":"int64","minimum":0},"description":"The bytes in each step."}
         previous_bytes: {"type":"integer","format":"int64","minimum":0,"description":"The bytes in a range of the same length just before, if that is known."}
-        stored: {"description":"Older servers have none.","$ref":"#/components/schemas/StoredUsage"}
+        stored: {"$ref":"#/components/schemas/StoredUsage"}
         requests: {"description":"Absent if there are no requests of a known kind.","$ref":"#/components/schemas/RequestUsage"}
         services: {"type":"array","items":{"$ref":"#/components/schemas/ServiceUsage"}}
         services_total: {"type":"integer","format":"int64","minimum":0}
@@ -4513,7 +4513,7 @@ components:
         suggestion: {"type":"string","description":"What to try instead, if the service, the scope or the tenant has no spans at all."}
         status: {"description":"Only in incomplete responses.","$ref":"#/components/schemas/PartialStatus"}
         message: {"type":"string","description":"What is missing or estimated, and why."}
-      required: ["start","end","step_seconds","spans","logs","filtered_logs","bytes","estimated","series","services","services_total","operations","attributes","findings","findings_total","inspected_spans"]
+      required: ["start","end","step_seconds","spans","logs","filtered_logs","bytes","estimated","series","stored","services","services_total","operations","attributes","findings","findings_total","inspected_spans"]
       description: "Services, operations and attributes are listed with the most bytes first."
     VersionCount:
       type: "object"

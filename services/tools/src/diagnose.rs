@@ -62,8 +62,6 @@ fn format_diagnosis(
         Some(suggestion) => vec![suggestion.clone()],
         None => format_result(&response.headline, verdict, causes),
     };
-    // Older servers do not return the window.
-    let (start, end) = if start.is_empty() { (since, until) } else { (start, end) };
     let range = [("from", start.as_str()), ("to", end.as_str())];
     lines.extend(format_causes(causes, &range, link));
     if let Some(more) = response.causes_left_out {
@@ -111,7 +109,7 @@ pub(crate) fn format_rows(rows: Vec<(&str, String)>) -> impl Iterator<Item = Str
     given.map(|(label, text)| format!("   {label:<10}{text}"))
 }
 
-/// The headline, and the verdict if that says more. Older servers only have the verdict.
+/// The headline, and the verdict if that says more.
 pub(crate) fn format_result(headline: &str, verdict: &str, causes: &[CauseReport]) -> Vec<String> {
     let headline = (!verdict.starts_with(headline)).then_some(headline);
     headline.into_iter().chain([verdict]).map(|text| to_sentence(text, causes)).collect()

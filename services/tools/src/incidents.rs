@@ -55,7 +55,7 @@ async fn list(args: IncidentsArgs) -> Result<QueryReport, QueryCommandError> {
     fetch_report(&args.api, args.json, &query, format_list).await
 }
 
-/// Older servers only have the verdict.
+/// Incidents that earlier releases recorded only have the verdict.
 pub(crate) fn headline(incident: &IncidentReport) -> &str {
     if incident.headline.is_empty() { &incident.verdict } else { &incident.headline }
 }

@@ -62,7 +62,7 @@ fn table_row(slo: &SloReport) -> [String; 8] {
     let cells = [
         Some(slo.name.clone()),
         Some(slo.scope.describe(&slo.service)),
-        slo.health.map(|health| variant_name(health).replace('_', " ")),
+        Some(variant_name(slo.health).replace('_', " ")),
         (slo.total > 0).then_some(budget),
         hour.map(|window| format!("{:.1}", window.burn_rate)),
         slo.sli.map(percent),
@@ -104,7 +104,7 @@ fn check_budget(response: &SlosResponse, args: &SloCheckArgs) -> Result<BudgetCh
     if let Some(missing) = response.partial.missing() {
         return Err(format!("some spans cannot be read: {missing}"));
     }
-    if slo.incomplete || slo.absent || slo.health == Some(SloHealth::Silent) {
+    if slo.incomplete || slo.absent || slo.health == SloHealth::Silent {
         let note = slo.note.clone().flatten().unwrap_or_default();
         return Err(format!("the error budget of {name} is unknown: {note}"));
     }

@@ -50,7 +50,7 @@ fn format_report(found: &UsageResponse, args: &UsageArgs) -> String {
             "Not stored, for lack of a trace ID or for a low severity: about {records}."
         ));
     }
-    lines.extend(found.stored.iter().flat_map(format_stored));
+    lines.extend(format_stored(&found.stored));
     if let Some(requests) = found.requests.as_ref().filter(|requests| requests.background > 0) {
         let percent =
             format_percentage(requests.background as f64 / requests.total.max(1) as f64, 1);

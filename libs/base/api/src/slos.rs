@@ -56,9 +56,7 @@ pub struct SloReport {
     pub sli: Option<f64>,
     /// The share of the error budget that is left, or below 0.
     pub budget_left: f64,
-    /// Older servers have none.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub health: Option<SloHealth>,
+    pub health: SloHealth,
     pub page: bool,
     pub ticket: bool,
     /// Whether the requests have stopped.

@@ -52,9 +52,7 @@ pub struct UsageResponse {
     /// Of all services, including those beyond `limit`.
     #[serde(flatten)]
     pub volume: UsageVolume,
-    /// Older servers have none.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub stored: Option<StoredUsage>,
+    pub stored: StoredUsage,
     /// Absent if there are no requests of a known kind.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub requests: Option<RequestUsage>,

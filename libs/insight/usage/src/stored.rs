@@ -147,13 +147,13 @@ impl StoredTotals {
         }
         let (own_share, per_day) = (share(response.volume.bytes), self.bytes_per_day(totals));
         let steady = retention.zip(per_day).and_then(|(it, per_day)| it.steady_bytes(per_day, &[]));
-        response.stored = Some(StoredUsage {
+        response.stored = StoredUsage {
             total_bytes: self.bytes,
             bytes: round_count(self.range_bytes * own_share),
             bytes_per_day: per_day.map(|bytes| round_count(bytes * own_share)),
             retention_seconds: retention.and_then(RetentionPolicy::seconds),
             bytes_at_retention: steady.map(|bytes| round_count(bytes as f64 * own_share)),
-        });
+        };
     }
 }
 

@@ -180,7 +180,7 @@ fn build_report(status: &SloStatus, scope: &ServiceScope, notes: &[String]) -> S
         total: state.window_counts.total,
         sli: state.window_counts.error_ratio().map(|ratio| 1.0 - ratio),
         budget_left: state.budget_left,
-        health: Some(health(status, incomplete)),
+        health: health(status, incomplete),
         page: state.burning.page,
         ticket: state.burning.ticket,
         absent: status.absent_since.is_some(),

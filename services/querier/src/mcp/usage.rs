@@ -26,12 +26,10 @@ pub(super) async fn report_usage(call: &ToolCall) -> Result<ToolReport, ApiError
         found.inspected_spans,
         found.spans
     );
-    let stored = found.stored.as_ref().map(|stored| {
-        format!(
-            "The bucket holds {} bytes in all, and about {} of this range.",
-            stored.total_bytes, stored.bytes
-        )
-    });
+    let stored = format!(
+        "The bucket holds {} bytes in all, and about {} of this range.",
+        found.stored.total_bytes, found.stored.bytes
+    );
     let background = found.requests.as_ref().filter(|it| it.background > 0).map(|it| {
         format!("{} of {} requests are health checks or polling.", it.background, it.total)
     });
@@ -43,7 +41,7 @@ pub(super) async fn report_usage(call: &ToolCall) -> Result<ToolReport, ApiError
         .with_notes(note)
         .with_notes(found.suggestion)
         .with_notes([summary])
-        .with_notes(stored)
+        .with_notes([stored])
         .with_notes(background)
         .with_notes(["`keep` rules go into compactor.sampling.rules, others into distributor.redaction.rules."]))
 }

@@ -2827,11 +2827,7 @@ since: number | null, source: SloSource, good: number, total: number, sli: numbe
 /**
  * The share of the error budget that is left, or below 0.
  */
-budgetLeft: number,
-/**
- * Older servers have none.
- */
-health?: SloHealth, page: boolean, ticket: boolean,
+budgetLeft: number, health: SloHealth, page: boolean, ticket: boolean,
 /**
  * Whether the requests have stopped.
  */
@@ -3226,11 +3222,7 @@ step_seconds: number, spans: number, logs: number,
 /**
  * About so many more records were dropped, for lack of a trace ID or for their severity.
  */
-filtered_logs: number,
-/**
- * Older servers have none.
- */
-stored?: StoredUsage,
+filtered_logs: number, stored: StoredUsage,
 /**
  * Absent if there are no requests of a known kind.
  */

@@ -63,13 +63,13 @@ const TONES: Record<SloHealth, Tone> = {
   fine: 'good',
 };
 
-export function stateOf({ health = 'unknown' }: SloReport): { text: string; tone: Tone } {
+export function stateOf({ health }: SloReport): { text: string; tone: Tone } {
   return { text: health.replace('_', ' '), tone: TONES[health] };
 }
 
 /** Those with alerts come first, then those with the least budget left. */
 export function byConcern(slos: SloReport[]): SloReport[] {
-  const rank = ({ health = 'unknown' }: SloReport) => Object.keys(TONES).indexOf(health);
+  const rank = ({ health }: SloReport) => Object.keys(TONES).indexOf(health);
   return [...slos].sort((a, b) => rank(a) - rank(b) || a.budgetLeft - b.budgetLeft);
 }
 

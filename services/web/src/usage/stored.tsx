@@ -5,7 +5,6 @@ import { Card, Stat } from '../shell/components.tsx';
 import { bytes, exactCount, percent, period } from '../time.ts';
 
 export function Stored({ found: { stored, requests } }: { found: UsageResponse }) {
-  if (!stored) return null;
   const { bytes_per_day: perDay, bytes_at_retention: atRetention, retention_seconds: retention } = stored;
   const action = (
     <a class="button" href={href('sampling')}>

@@ -142,7 +142,7 @@ fn correct_fields(schema: &mut Schema) {
         // `None` is either left out or null. The few fields that can be both are marked.
         let is_nullable = keywords.shift_remove("nullable").is_some();
         if required.iter().any(|required| required == name) {
-            // Only older servers leave it out.
+            // The default only serves to read stored records; a response always has the field.
             keywords.shift_remove("default");
         } else if !is_nullable {
             remove_null(property);
