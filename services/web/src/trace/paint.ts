@@ -224,7 +224,7 @@ function paintName(pen: CanvasRenderingContext2D, scene: Scene, ink: Ink, span: 
 function paintText(pen: CanvasRenderingContext2D, text: string, x: number, y: number, room: number): number {
   let shown = text.slice(0, TEXT_CHARS_MAX);
   let { width } = pen.measureText(shown);
-  for (let length = shown.length; width > room && length > 0; ) {
+  for (let length = shown.length; width > room && length > 0;) {
     length = Math.max(0, Math.min(length - 1, Math.floor((length * room) / width)));
     shown = `${beginningOf(text, length)}…`;
     width = pen.measureText(shown).width;

@@ -11,7 +11,7 @@ export function rowsOf(
 ): Int32Array {
   const rows = new Int32Array(trace.count);
   let length = 0;
-  for (let at = 0; at < trace.count; ) {
+  for (let at = 0; at < trace.count;) {
     if (only && !only[at]) {
       at++;
       continue;
@@ -45,7 +45,7 @@ export function foldedFrom(trace: Trace, level: number): Uint8Array {
 /** The deepest level that is open somewhere. */
 export function openLevel(trace: Trace, folded: Uint8Array): number {
   let level = 0;
-  for (let at = 0; at < trace.count; ) {
+  for (let at = 0; at < trace.count;) {
     if (folded[at]) {
       at = trace.after[at] ?? trace.count;
       continue;

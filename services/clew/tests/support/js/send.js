@@ -2,7 +2,7 @@
 // Arguments: the endpoint, `proto` or `json`, and `none` or `gzip`.
 const { trace, context, SpanKind, SpanStatusCode } = require("@opentelemetry/api");
 const { resourceFromAttributes } = require("@opentelemetry/resources");
-const { BasicTracerProvider, BatchSpanProcessor } = require("@opentelemetry/sdk-trace-base");
+const { TracerProvider, BatchSpanProcessor } = require("@opentelemetry/sdk-trace");
 
 const [url, encoding, compression] = process.argv.slice(2);
 const module_ = encoding === "json" ? "http" : "proto";
@@ -16,9 +16,9 @@ exporter.export = (spans, done) => send(spans, (result) => {
   done(result);
 });
 
-const provider = new BasicTracerProvider({
+const provider = new TracerProvider({
   resource: resourceFromAttributes({ "service.name": "browser", "js.list": ["a", "b"] }),
-  spanProcessors: [new BatchSpanProcessor(exporter)],
+  spanProcessors: [new BatchSpanProcessor({ exporter })],
 });
 const tracer = provider.getTracer("web-lib", "3.2.1");
 const root = tracer.startSpan("click", {

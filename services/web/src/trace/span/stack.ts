@@ -27,7 +27,7 @@ const LIBRARY = new RegExp(
 
 function* readEntries(text: string): Generator<{ isFrame: boolean; text: string }> {
   const lines = text.trimEnd().split(/\r?\n/);
-  for (let at = 0; at < lines.length; ) {
+  for (let at = 0; at < lines.length;) {
     const line = lines[at] ?? '';
     let end = at + 1;
     const isPython = PYTHON_FRAME.test(line);
