@@ -41,16 +41,18 @@ public final class Orders {
   public static void main(String[] args) throws Exception {
     var orders = new Orders();
     var address = URI.create("http://" + System.getenv("SHOP_ORDERS"));
-    Javalin.create(config -> config.showJavalinBanner = false)
-        .get("/actuator/health", context -> context.result("UP"))
-        .get("/orders", orders::list)
-        .post("/orders", orders::place)
-        .exception(Exception.class, (exception, context) -> {
-          LOG.error("Could not handle the order request", exception);
-          context.status(500);
-        })
-        .after(context -> Ledger.countRequest(context.statusCode() < 500))
-        .start(address.getHost(), address.getPort());
+    Javalin.create(config -> {
+      config.startup.showJavalinBanner = false;
+      config.routes
+          .get("/actuator/health", context -> context.result("UP"))
+          .get("/orders", orders::list)
+          .post("/orders", orders::place)
+          .exception(Exception.class, (exception, context) -> {
+            LOG.error("Could not handle the order request", exception);
+            context.status(500);
+          })
+          .after(context -> Ledger.countRequest(context.statusCode() < 500));
+    }).start(address.getHost(), address.getPort());
     orders.pollRefunds();
   }
 
