@@ -32,7 +32,7 @@ class Ledger:
     calls: dict[str, list[int]]
 
     @classmethod
-    def parse(cls, lines: Iterable[str]) -> "Ledger":
+    def parse(cls, lines: Iterable[str]) -> Ledger:
         ledger = cls({}, {})
         for line in sorted(lines):
             key, outcome = line.split("\t")

@@ -34,7 +34,7 @@ class Counters:
     bucket_requests: dict[str, float]
 
     @staticmethod
-    def read(nodes: list[Clew]) -> "Counters":
+    def read(nodes: list[Clew]) -> Counters:
         requests = by_label(nodes, "clew_storage_requests_total")
         return Counters(time.monotonic(), list(map(cpu_seconds, nodes)), requests)
 

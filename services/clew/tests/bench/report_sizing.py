@@ -42,7 +42,7 @@ class SpanCost:
     sum_puts_per_minute: float
 
     @staticmethod
-    def of(parts: Figures) -> "SpanCost":
+    def of(parts: Figures) -> SpanCost:
         small, live = parts["small-flushes"], parts["live"]
         puts = live["PUTs"]
         return SpanCost(
@@ -66,7 +66,7 @@ class Preset:
     values: Figures
 
     @staticmethod
-    def read(path: Path) -> "Preset":
+    def read(path: Path) -> Preset:
         text = path.read_text()
         planned = re.match(r"# Up to ([\d,]+) spans/s", text)
         assert planned, f"{path} does not begin with its rate"

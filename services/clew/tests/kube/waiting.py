@@ -2,12 +2,9 @@
 
 import time
 from collections.abc import Callable
-from typing import TypeVar
-
-T = TypeVar("T")
 
 
-def wait_for(what: str, check: Callable[[], T | None], timeout: float = 300, interval: float = 0.5) -> T:
+def wait_for[T](what: str, check: Callable[[], T | None], timeout: float = 300, interval: float = 0.5) -> T:
     """Returns the first true result of `check`. The deadline only keeps a failing test from hanging."""
     deadline = time.monotonic() + timeout
     while not (result := check()):

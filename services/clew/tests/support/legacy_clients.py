@@ -11,6 +11,6 @@ VENV = npm.CACHE.parent / "venv-legacy"
 
 def find_python() -> pathlib.Path:
     """The interpreter of that environment, which is created on first use."""
-    with npm.alone_in(VENV):
+    with npm.alone_in(VENV.parent):
         subprocess.run([HERE.parents[3] / ".ci/python", VENV, HERE / "requirements-legacy.txt"], check=True)
     return VENV / "bin/python"

@@ -115,7 +115,7 @@ def test_a_run_ends_with_its_steps_and_what_it_skipped(tmp_path):
 def check_system(directory, stubs, no_apt="", needs=("build", "python", "curl")):
     """Runs .ci/system on a machine that has Rust, Python and these programs."""
     (directory / "bash").symlink_to(shutil.which("bash"))
-    toolchains = {"cargo": "echo cargo 1.100.0", "rustc": "echo rustc 1.100.0", "python3": "echo Python 3.11.2"}
+    toolchains = {"cargo": "echo cargo 1.100.0", "rustc": "echo rustc 1.100.0", "python3": "echo Python 3.15.0"}
     for program, body in (toolchains | stubs).items():
         touch(directory / program, f"#!/bin/sh\n{body}\n").chmod(0o755)
     return subprocess.run([ROOT / ".ci" / "system", *needs], env={"PATH": str(directory), "NO_APT": no_apt},
@@ -138,9 +138,9 @@ def test_system_packages_are_announced_and_can_be_declined(tmp_path, no_apt):
 
 @pytest.mark.parametrize("stubs, complaint", [
     ({}, ""),
-    ({"rustc": "echo rustc 1.89.0"}, "or later, but found rustc 1.89.0"),
+    ({"rustc": "echo rustc 1.99.0"}, "or later, but found rustc 1.99.0"),
     ({"cargo": "exit 127"}, "install Rust"),
-    ({"python3": "echo Python 3.10.12"}, "python3 3.11 or later, but found Python 3.10.12"),
+    ({"python3": "echo Python 3.14.8"}, "python3 3.15 or later, but found Python 3.14.8"),
     ({"python3": 'case $* in *venv*) exit 1 ;; esac'}, "set NO_APT=1 to go on"),
 ])
 def test_a_machine_without_apt_is_judged_by_what_it_can_do(tmp_path, stubs, complaint):

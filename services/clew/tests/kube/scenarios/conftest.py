@@ -89,7 +89,7 @@ def distributed(release: Release) -> None:
 
 
 @pytest.hookimpl(wrapper=True)
-def pytest_runtest_call(item: pytest.Function) -> Generator[None, None, None]:
+def pytest_runtest_call(item: pytest.Function) -> Generator[None]:
     """In no scenario may a container restart, or a hook need a second attempt."""
     yield
     monitor = item.funcargs["monitor"]
