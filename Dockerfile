@@ -2,7 +2,7 @@
 # Builds the same image as `make package`, inside a container: two static programs and certificates.
 #   docker build --tag clew .
 
-FROM rust:1.95-bookworm AS build
+FROM rust:1.100-bookworm AS build
 WORKDIR /src
 ENV CARGO_TARGET_DIR=/target
 COPY . .

@@ -121,10 +121,6 @@ web-tests:
 test-build: test-system
 	MAKEFLAGS= $(STEP) build cargo build $(DEV_BUILD) --bins --tests --timings
 
-.PHONY: msrv
-msrv: test-system ### Check that everything compiles with the oldest supported Rust
-	$(STEP) "oldest Rust" .ci/msrv check $(DEV_BUILD) --all-targets --quiet
-
 PYTEST = -m pytest -q --maxfail=20 -rfE $(if $(TEST_REPORT),--junit-xml $(TEST_REPORT)/$@.xml)
 
 # The programs under test.

@@ -17,21 +17,27 @@ jobs:
   test:
     runs-on: ubuntu-24.04
     # The tests use Debian's packages of Chromium, Prometheus and Alertmanager.
-    container: rust:1.95-bookworm
+    container: rust:1.100-bookworm
     timeout-minutes: ${{ inputs.command && 360 || 90 }}
     steps:
       - uses: actions/checkout@v4
+      - uses: actions/setup-python@v5
       - uses: actions/setup-node@v4
         with:
-          node-version: 20
+          node-version: 26
       - if: startsWith(inputs.command, 'make test-long')
         uses: actions/setup-go@v5
         with:
-          go-version: "1.26"
+          go-version: "1.27"
           cache: false
       - if: startsWith(inputs.command, 'make test-long')
+        uses: actions/setup-java@v4
+        with:
+          distribution: temurin
+          java-version: 25
+      - if: startsWith(inputs.command, 'make test-long')
         name: Install what the real shop needs
-        run: apt-get update && apt-get install --yes --no-install-recommends default-jdk-headless maven postgresql
+        run: apt-get update && apt-get install --yes --no-install-recommends maven postgresql
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none

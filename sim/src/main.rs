@@ -146,7 +146,7 @@ fn shrink(options: &SimOptions) -> ExitCode {
         Some((rule, all))
     });
     let Some((rule, all)) = first else {
-        print_report(&report, false);
+        let _ = print_report(&report, false);
         print_line("nothing is broken: there is nothing to shrink");
         return ExitCode::FAILURE;
     };
@@ -163,7 +163,7 @@ fn shrink(options: &SimOptions) -> ExitCode {
         print_line(&format!("{} faults: {}", faults.len(), if still { &rule } else { "ok" }));
         still
     });
-    print_report(&run(&with(&left)), true);
+    let _ = print_report(&run(&with(&left)), true);
     let left: Vec<String> = left.iter().map(u64::to_string).collect();
     let needed = if left.is_empty() { "none".to_owned() } else { left.join(",") };
     print_line(&format!("{rule} needs {} faults ({runs} runs): --only {needed}", left.len()));

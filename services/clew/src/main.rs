@@ -227,7 +227,7 @@ fn run_report(command: impl Future<Output = Result<QueryReport, QueryCommandErro
 fn check_slo(command: SloCheckArgs) -> ExitCode {
     match block_on(slo::check(command)) {
         Ok(check) => {
-            print(&check.message);
+            let _ = print(&check.message);
             if check.is_enough { ExitCode::SUCCESS } else { ExitCode::FAILURE }
         }
         Err(message) => {

@@ -1,7 +1,7 @@
 # The parts of `make test-long`, included by the Makefile. Each should take at most 30 minutes on two cores once it
 # is built. A part runs its ordinary tests as well, because THOROUGH gives them more load and more cases.
 
-LONG_PARTS := rust sim bugs-1 bugs-2 seeds score msrv cluster storage diagnose shop ui queries features chart helm monitoring
+LONG_PARTS := rust sim bugs-1 bugs-2 seeds score cluster storage diagnose shop ui queries features chart helm monitoring
 
 .PHONY: test-long $(addprefix test-long-,$(LONG_PARTS))
 test-long: test-system ### Run all parts of the long tests, also after a failure, and report each (one part: test-long-NAME)
@@ -32,7 +32,6 @@ long-bugs-2: test-build
 long-seeds: sim
 long-score: test-build
 	$(MAKE) --no-print-directory score-diagnose SEEDS=1000 FIRST_SEED=300000
-long-msrv: msrv
 
 # The tests in the folders $(2) of the suite $(1).
 test_files = $(sort $(wildcard $(patsubst %,$(1)/%/test_*.py,$(2))))

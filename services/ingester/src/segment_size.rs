@@ -34,7 +34,7 @@ impl SegmentSizeBackoff {
     /// Shrinks segments by one step. Returns false if they are already minimal.
     pub(crate) fn shrink(&self) -> bool {
         let step = |steps: u32| (steps < STEPS_MAX).then_some(steps + 1);
-        self.steps.fetch_update(Ordering::Relaxed, Ordering::Relaxed, step).is_ok()
+        self.steps.try_update(Ordering::Relaxed, Ordering::Relaxed, step).is_ok()
     }
 
     /// Counts a failure that shrinking cannot fix. Returns the number of earlier ones.
@@ -47,7 +47,7 @@ impl SegmentSizeBackoff {
         self.failures.store(0, Ordering::Relaxed);
         let step = |steps: u32| steps.checked_sub(1);
         // Fails only if they already have the configured size.
-        let _ = self.steps.fetch_update(Ordering::Relaxed, Ordering::Relaxed, step);
+        let _ = self.steps.try_update(Ordering::Relaxed, Ordering::Relaxed, step);
     }
 }
 

@@ -17,8 +17,8 @@ const SETTING: &str = "access.admin_token_file";
 /// A new token.
 pub fn generate_token(rng: &Rng) -> ApiToken {
     let mut random = [0; 32];
-    for bytes in random.chunks_exact_mut(8) {
-        bytes.copy_from_slice(&rng.next_u64().to_le_bytes());
+    for bytes in random.as_chunks_mut().0 {
+        *bytes = rng.next_u64().to_le_bytes();
     }
     ApiToken::from_random(random)
 }

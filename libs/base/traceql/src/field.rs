@@ -3,7 +3,7 @@
 use std::fmt::{self, Display, Write};
 use std::sync::Arc;
 
-use smallvec::{SmallVec, smallvec};
+use smallvec::SmallVec;
 
 /// The name that stands for all attributes of a scope, as in `span.*`.
 pub const WILDCARD: &str = "*";
@@ -300,15 +300,15 @@ impl FieldRef {
 
     /// The scoped fields to try, in order: span and resource for an unscoped attribute, and none
     /// for fields of other spans.
-    pub fn fields(&self) -> SmallVec<[ScopedField; 2]> {
+    pub fn fields(&self) -> SmallVec<ScopedField, 2> {
         match self {
             FieldRef::Attribute { parent: true, .. } | FieldRef::AnySpan(_) | FieldRef::Parent => {
-                smallvec![]
+                SmallVec::new()
             }
             FieldRef::Attribute { scope, name, .. } => AttributeScope::expand(*scope)
                 .map(|scope| ScopedField::Attribute(scope, Arc::clone(name)))
                 .collect(),
-            FieldRef::Intrinsic { intrinsic, .. } => smallvec![ScopedField::Intrinsic(*intrinsic)],
+            FieldRef::Intrinsic { intrinsic, .. } => [ScopedField::Intrinsic(*intrinsic)].into(),
         }
     }
 

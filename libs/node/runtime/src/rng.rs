@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use rand::{RngCore, SeedableRng};
+use rand::{Rng as _, SeedableRng};
 use rand_chacha::ChaCha12Rng;
 
 /// A cheap handle to a generator of random numbers.
@@ -14,7 +14,7 @@ impl Rng {
     /// Seeded by the operating system.
     #[allow(clippy::disallowed_methods, reason = "the one place that asks for entropy")]
     pub fn from_os() -> Rng {
-        Rng(Arc::new(Mutex::new(ChaCha12Rng::from_os_rng())))
+        Rng(Arc::new(Mutex::new(rand::make_rng())))
     }
 
     /// The same numbers for the same seed.

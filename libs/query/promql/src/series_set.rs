@@ -188,7 +188,7 @@ impl SeriesSet {
         let metric = &self.metrics[key.metric];
         // Below an aggregation, no other part of the plan removes the name from a rate.
         let has_name = selection.aggregation.is_none() || selection.window == CounterWindow::Total;
-        let name = Some((NAME, &metric.name)).filter(|_| has_name);
+        let name = has_name.then_some((NAME, &metric.name));
         let added = name.into_iter().chain([(BUCKET_LABEL, &metric.samples[sample].0)]);
         key.labels.extended(added.filter(|(label, _)| self.keeps(label)))
     }

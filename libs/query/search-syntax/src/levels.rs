@@ -16,6 +16,7 @@ pub(crate) fn level_readings(
 ) -> Option<Vec<Reading>> {
     let (first, last) = Severity::from_name(name.as_bytes())?.numbers().into_inner();
     let (lowest, highest) = (Severity::LOWEST.number(), Severity::HIGHEST.number());
+    #[expect(clippy::single_range_in_vec_init, reason = "these are lists of ranges")]
     let ranges: Vec<RangeInclusive<i32>> = match operator {
         "=" => vec![first..=last],
         "!=" => vec![lowest..=first - 1, last + 1..=highest],

@@ -26,13 +26,13 @@ impl RetryBudget {
     pub fn earn(&self) {
         let earned = |saved: i64| (saved < self.saved_max).then_some(saved + 1);
         // A full budget stays as it is.
-        let _ = self.saved.fetch_update(Ordering::Relaxed, Ordering::Relaxed, earned);
+        let _ = self.saved.try_update(Ordering::Relaxed, Ordering::Relaxed, earned);
     }
 
     /// Debits an extra request. Returns false if the budget is exhausted.
     pub fn spend(&self) -> bool {
         let spent = |saved: i64| (saved >= COST).then_some(saved - COST);
-        self.saved.fetch_update(Ordering::Relaxed, Ordering::Relaxed, spent).is_ok()
+        self.saved.try_update(Ordering::Relaxed, Ordering::Relaxed, spent).is_ok()
     }
 }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use clew_runtime::{Process, Rng, process};
 use openraft::{AsyncRuntime, OptionalSend};
 use openraft_rt_tokio::{TokioInstant, TokioRuntime};
-use rand_core::TryRng;
+use rand::TryRng;
 
 use crate::error::RaftGroupError;
 
@@ -128,6 +128,6 @@ impl TryRng for ElectionRng {
     }
 
     fn try_fill_bytes(&mut self, bytes: &mut [u8]) -> Result<(), Infallible> {
-        rand_core::utils::fill_bytes_via_next_word(bytes, || self.try_next_u64())
+        rand::rand_core::utils::fill_bytes_via_next_word(bytes, || self.try_next_u64())
     }
 }

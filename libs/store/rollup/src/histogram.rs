@@ -27,7 +27,7 @@ const JOINED_BUCKETS: u16 = 8;
 const WIDE_BUCKETS: usize = 4096 / JOINED_BUCKETS as usize;
 
 /// The buckets of single durations, in any order.
-type UnsortedBuckets = SmallVec<[u16; INLINE]>;
+type UnsortedBuckets = SmallVec<u16, INLINE>;
 
 /// Buckets that are not empty, in ascending order. Where histograms are not selected, every cell has
 /// a single one, so that needs no allocation.
@@ -76,7 +76,7 @@ impl DurationHistogram {
     #[inline]
     pub(crate) fn make_unsorted(&mut self, count: usize) -> &mut [u16] {
         match count <= INLINE {
-            true => self.unsorted = UnsortedBuckets::from_buf_and_len([0; INLINE], count),
+            true => self.unsorted = UnsortedBuckets::inline_with_length([0; INLINE], count),
             false => self.unsorted = UnsortedBuckets::from_vec(vec![0; count]),
         }
         &mut self.unsorted
@@ -116,7 +116,7 @@ impl DurationHistogram {
     }
 
     pub fn merge(&mut self, other: &DurationHistogram) {
-        self.unsorted.extend_from_slice(&other.unsorted);
+        self.unsorted.extend(&other.unsorted);
         match (&*self.counted, &*other.counted) {
             (_, []) => {}
             ([], _) => self.counted = other.counted.clone(),
@@ -254,7 +254,7 @@ impl DurationHistogram {
         if self.unsorted.spilled() || !self.counted.is_empty() {
             return bins.extend_from_slice(&self.bins());
         }
-        let mut sorted = UnsortedBuckets::from_slice(&self.unsorted);
+        let mut sorted = self.unsorted.clone();
         sorted.sort_unstable();
         let runs = sorted.chunk_by(|a, b| a == b);
         bins.extend(runs.map(|run| PackedBucket::new(run[0], run.len() as u64)));

@@ -80,6 +80,7 @@ impl ServiceSet {
     /// The ranges of the hashes of these services.
     pub(crate) fn hashes(&self) -> Vec<RangeInclusive<u32>> {
         match self {
+            #[expect(clippy::single_range_in_vec_init, reason = "this is a list of ranges")]
             ServiceSet::All => vec![0..=u32::MAX],
             ServiceSet::Named(names) => {
                 names.iter().map(|name| service_hash(name)).map(|hash| hash..=hash).collect()
@@ -292,7 +293,7 @@ impl RollupSelection {
         let clocks = [SpanClock::Start, SpanClock::End, SpanClock::Both];
         self.clock = *clocks.get(usize::from(clock)).ok_or(RollupDecodeError("unknown clock"))?;
         (self.names, self.weights) = (names != 0, weights != 0);
-        self.dimensions = Some(read_texts(input)?).filter(|_| has_dimensions != 0);
+        self.dimensions = (has_dimensions != 0).then_some(read_texts(input)?);
         (self.services, self.servers) = (ServiceSet::read(input)?, ServiceSet::read(input)?);
         self.environments = input.remaining() > 0 && input.u8()? != 0;
         Ok(())

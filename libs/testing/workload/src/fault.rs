@@ -397,7 +397,7 @@ mod tests {
         ] {
             let fault: InjectedFault = format!("{kind},service={service}").parse().unwrap();
             let healthy = DataSet::reference(640);
-            let faulty = DataSet { faults: vec![fault], ..healthy.clone() };
+            let faulty = DataSet { faults: vec![fault], ..DataSet::reference(640) };
             let topology = faulty.topology();
             let mut changed = 0;
             for number in 0..healthy.waves() {

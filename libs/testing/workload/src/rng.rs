@@ -1,7 +1,7 @@
 //! Random numbers that are the same for a seed in every release. They are built on the raw output
 //! of ChaCha, because a library's distributions may change between versions.
 
-use rand::{RngCore, SeedableRng};
+use rand::{Rng as _, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 /// A seeded RNG with independent numbered streams.

@@ -231,7 +231,7 @@ impl FakeShard {
     /// Flushes and decrements `counter`, unless it is zero.
     async fn maybe_flush(&self, counter: &AtomicUsize) {
         let less = |count: usize| count.checked_sub(1);
-        if counter.fetch_update(Ordering::SeqCst, Ordering::SeqCst, less).is_ok() {
+        if counter.try_update(Ordering::SeqCst, Ordering::SeqCst, less).is_ok() {
             self.flush().await;
         }
     }

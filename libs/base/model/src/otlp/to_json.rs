@@ -74,7 +74,7 @@ fn non_finite_name(value: f64) -> &'static str {
 }
 
 /// Known fields of a message with their positions in its table.
-type KnownFields<'a> = SmallVec<[(usize, ProtobufField<'a>); 16]>;
+type KnownFields<'a> = SmallVec<(usize, ProtobufField<'a>), 16>;
 
 struct OtlpJsonWriter<'o> {
     ids: IdStyle,

@@ -123,7 +123,7 @@ proptest! {
         for span in &spans {
             let matches = filter.matches(span);
             if let Ok(expected) = naive::matches(&expr, span) {
-                prop_assert_eq!(matches.clone(), Ok(expected), "{}", expr);
+                prop_assert_eq!(&matches, &Ok(expected), "{}", expr);
             }
             if matches == Ok(true) {
                 prop_assert!(naive::passes(&prefilter, span), "{}: {:?}", expr, prefilter);

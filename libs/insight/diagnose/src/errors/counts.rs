@@ -5,7 +5,7 @@ use smallvec::SmallVec;
 /// Counts in the order of their keys. A large system has tens of thousands of groups, and most of them
 /// have a single failure. So one count needs no allocation.
 #[derive(Debug, Clone, Default)]
-pub struct SortedCounts<K>(SmallVec<[(K, f64); 1]>);
+pub struct SortedCounts<K>(SmallVec<(K, f64), 1>);
 
 impl<K: Ord> SortedCounts<K> {
     /// Adds to the count of a key, unless that is new and there are `keys_max` others.

@@ -63,7 +63,7 @@ pub struct GroupStats {
     pub versions: SortedCounts<Arc<str>>,
     pub entry_points: SortedCounts<EntryPoint>,
     /// The newest failures, each from another trace.
-    pub examples: SmallVec<[FailureExemplar; 1]>,
+    pub examples: SmallVec<FailureExemplar, 1>,
 }
 
 #[derive(Debug, Clone, Default)]

@@ -6,7 +6,7 @@ use x509_cert::der::Decode as _;
 /// The end of a certificate's validity in Unix seconds, or `None` if `der` is not a certificate.
 pub(super) fn not_after(der: &[u8]) -> Option<u64> {
     let certificate = CertificateInner::<Raw>::from_der(der).ok()?;
-    Some(certificate.tbs_certificate.validity.not_after.to_unix_duration().as_secs())
+    Some(certificate.tbs_certificate().validity().not_after.to_unix_duration().as_secs())
 }
 
 #[cfg(test)]

@@ -35,8 +35,8 @@ fn common_name(subject: &[u8]) -> Option<String> {
     let mut reader = SliceReader::new(subject).ok()?;
     let mut names = Vec::new();
     while !reader.is_finished() {
-        let attributes = reader.decode::<RelativeDistinguishedName>().ok()?.0.into_vec();
-        names.extend(attributes.into_iter().filter(|attribute| attribute.oid == COMMON_NAME));
+        let attributes = reader.decode::<RelativeDistinguishedName>().ok()?;
+        names.extend(attributes.iter().filter(|attribute| attribute.oid == COMMON_NAME).cloned());
     }
     let [name] = names.as_slice() else { return None };
     let text = std::str::from_utf8(name.value.value()).ok()?;

@@ -378,8 +378,7 @@ proptest! {
     fn parents_match_the_unshared_trace(batches in batches()) {
         let (_, opened, traces) = store(&batches);
         let mut first = 0u32;
-        for trace in traces {
-            let mut shown = trace.clone();
+        for mut shown in traces {
             shown.unshare_span_ids();
             let views: Vec<_> =
                 shown.spans.iter().map(|span| SpanView::parse(&span.bytes).unwrap()).collect();

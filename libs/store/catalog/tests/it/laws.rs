@@ -228,7 +228,7 @@ proptest! {
             let bytes = align_with_watermark(&once, command, *at).encode(UnixNanos(*at));
             let first = once.apply(index, &bytes);
             once.apply(index + 1, b"");
-            prop_assert_eq!(twice.apply(index, &bytes), first.clone());
+            prop_assert_eq!(&twice.apply(index, &bytes), &first);
             let hash = twice.state_hash();
             let again = twice.apply(index, &bytes);
             prop_assert_eq!(again, CommandOutcome::Refused(CommandError::Replayed { revision: index }));

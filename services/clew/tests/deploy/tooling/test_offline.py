@@ -25,7 +25,7 @@ def copy_rocksdb_crate(checkout):
         [workspace]
         resolver = "3"
         members = ["libs/store/rocksdb-sys"]
-        package = { edition = "2024", rust-version = "1.90", license = "Apache-2.0", repository = "", publish = false }
+        package = { edition = "2024", rust-version = "1.100", license = "Apache-2.0", repository = "", publish = false }
         dependencies = { serde_json = "1" }
     """)
     subprocess.run(["cargo", "update", "--workspace", "--quiet"], cwd=checkout, check=True)

@@ -94,7 +94,7 @@ impl AttributeCounts {
             if has_too_many {
                 ranking.keep_top(self.kept);
             }
-            copy.values = ranking.values.drain(..).collect();
+            copy.values.append(&mut ranking.values);
             ranking.least = 0;
         }
         if has_too_many {
