@@ -9,6 +9,9 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import NameOID
 
 DAY = datetime.timedelta(days=1)
+SIGNS = x509.KeyUsage(key_cert_sign=True, crl_sign=True, digital_signature=False, content_commitment=False,
+                      key_encipherment=False, data_encipherment=False, key_agreement=False, encipher_only=False,
+                      decipher_only=False)
 
 
 def _name(text):
@@ -22,14 +25,18 @@ class Authority:
         self.key = ec.generate_private_key(ec.SECP256R1())
         self.name = _name(name)
         certificate = self._certificate(self.name, self.key, days=3650).add_extension(
-            x509.BasicConstraints(ca=True, path_length=None), critical=True)
+            x509.BasicConstraints(ca=True, path_length=None), critical=True).add_extension(SIGNS, critical=True)
         self.pem = self._signed(certificate)
 
     def _certificate(self, subject, key, days):
         now = datetime.datetime.now(datetime.timezone.utc)
         return (x509.CertificateBuilder().subject_name(subject).issuer_name(self.name)
                 .public_key(key.public_key()).serial_number(x509.random_serial_number())
-                .not_valid_before(now - 30 * DAY).not_valid_after(now + days * DAY))
+                .not_valid_before(now - 30 * DAY).not_valid_after(now + days * DAY)
+                # RFC 5280 requires both, and so do Python's clients.
+                .add_extension(x509.SubjectKeyIdentifier.from_public_key(key.public_key()), critical=False)
+                .add_extension(x509.AuthorityKeyIdentifier.from_issuer_public_key(self.key.public_key()),
+                               critical=False))
 
     def _signed(self, certificate):
         return certificate.sign(self.key, hashes.SHA256()).public_bytes(serialization.Encoding.PEM)
