@@ -22,8 +22,7 @@ use clew_traceql::{CompareOp, FieldExpr, FieldRef, Intrinsic, SpanStatus, Static
 
 use super::ErrorScan;
 use super::filters::{SamplingStratum, stratum_filter, within_traces};
-use crate::minutes::time_range;
-use crate::minutes::to_nanos;
+use crate::minutes::{time_range, to_nanos};
 use crate::requests::select_counts;
 
 /// Maximum number of traces that are read for one tenant, period and stratum.

@@ -12,7 +12,10 @@ await run({
     await page.route(/api\/(diagnose|errors|changes)/, route => route.fulfill({ status: 503, body: 'overloaded' }));
     const counts = { good: 9, total: 10, sli: 0.9, budgetLeft: 0.25, windowSeconds: 86_400 };
     const slo = { service: 'cart', target: 0.99, ...counts, query: { bad: '{}' } };
-    const slos = [{ ...slo, name: 'calm' }, { ...slo, name: 'burning', page: true }];
+    const slos = [
+      { ...slo, name: 'calm', health: 'fine' },
+      { ...slo, name: 'burning', health: 'burns_fast', page: true },
+    ];
     await page.route(/api\/slos/, route => route.fulfill({ json: { slos } }));
     await here(page, '');
     const burning = page.getByRole('region', { name: 'Burning SLOs' }).getByRole('link');
