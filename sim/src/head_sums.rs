@@ -59,16 +59,22 @@ impl ClientActors {
     /// Traces continue between the updates of head sums, in the same head and across its flushes.
     async fn check_increments(&self, group: GroupIndex) {
         let traces = self.new_traces(TENANT, TRACES);
+        // A flush splits each of those. These take only two steps, so some stay in one head.
+        let short_traces = self.new_traces(TENANT, TRACES);
         for step in 0..INCREMENT_STEPS {
             // Each trace gets its spans in turn, and then a retry.
             let with_span = |(at, trace): (usize, &TraceIndex)| {
                 let position = step.checked_sub(at % INCREMENT_STEPS / 2)?;
                 (position <= SPANS_PER_TRACE).then_some((*trace, position % SPANS_PER_TRACE))
             };
-            let spans = Vec::from_iter(traces.iter().enumerate().filter_map(with_span));
-            if !spans.is_empty() {
-                self.send_span_refs(TENANT, spans).await;
-            }
+            let with_short_span = |(at, trace): (usize, &TraceIndex)| {
+                let position = step.checked_sub(at % (INCREMENT_STEPS - 1))?;
+                (position < 2).then_some((*trace, position))
+            };
+            // In one request, because many new log entries make an update a full one.
+            let mut spans = Vec::from_iter(traces.iter().enumerate().filter_map(with_span));
+            spans.extend(short_traces.iter().enumerate().filter_map(with_short_span));
+            self.send_span_refs(TENANT, spans).await;
             self.client.clock.sleep(2 * REFRESH_INTERVAL).await;
             // New spans may be missing, but none may count twice. A later full update would hide that.
             let querier = self.pick(&self.queriers);
