@@ -190,6 +190,7 @@ impl RecordedHistory {
     ) -> impl Iterator<Item = StepCounts> {
         let step = part.step;
         part.starts().zip(step_counts).map(move |(minute, mut counts)| {
+            inject_bug!("bug::slo_forgets", return counts);
             let levels = self.history.steps.iter().zip(LEVELS);
             for (steps, _) in levels.filter(|(_, (length, _))| *length <= step) {
                 steps
