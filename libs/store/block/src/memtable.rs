@@ -144,6 +144,8 @@ pub struct SpanTable {
     newest_starts: Vec<u64>,
     /// The traces that are marked as split.
     split: Vec<u32>,
+    /// The traces without a root span.
+    rootless: BTreeSet<u32>,
     trace_index: HashTable<u32>,
     /// The first row of every span, by the hash of its identity.
     identities: HashTable<(u32, u32)>,
@@ -177,6 +179,7 @@ impl SpanTable {
             traces: Vec::new(),
             newest_starts: Vec::new(),
             split: Vec::new(),
+            rootless: BTreeSet::new(),
             trace_index: HashTable::new(),
             identities: HashTable::new(),
             repeated: Vec::new(),
@@ -255,6 +258,9 @@ impl SpanTable {
             self.scopes.add_row(scope, row);
             let period = view.period();
             let trace = self.link_to_trace(trace, row, period);
+            if view.parent().is_none() {
+                self.rootless.remove(&trace);
+            }
             let TimeInterval { start, end } = period;
             let (first, last) = self.bounds.unwrap_or((start, end));
             self.bounds = Some((first.min(start), last.max(end)));
@@ -324,6 +330,7 @@ impl SpanTable {
         }
         let ordinal = to_u32(self.traces.len());
         self.record_start(ordinal, period.start);
+        self.rootless.insert(ordinal);
         let (first, last) = (row, row);
         let (rows, split, repeated) = (1, false, false);
         self.traces.push(SpanTableTrace { id, first, last, period, rows, split, repeated });
@@ -402,6 +409,17 @@ impl SpanTable {
         &self.with_span_parts
     }
 
+    /// The ordinals of the traces that have rows below `rows_max`, but no root among them.
+    pub fn rootless_traces(&self, rows_max: u32) -> BTreeSet<u32> {
+        let is_root = |row: &u32| self.rows[*row as usize].parent_id == [0; 8];
+        let later_roots = (rows_max..self.row_count()).filter(is_root);
+        let rooted_later = later_roots
+            .map(|row| self.row_traces[row as usize])
+            .filter(|trace| !self.rows_of_trace(*trace, rows_max).any(|row| is_root(&row)));
+        let traces = self.rootless.iter().copied().chain(rooted_later);
+        traces.filter(|trace| self.traces[*trace as usize].first < rows_max).collect()
+    }
+
     /// Whether any row may be a part of a span.
     pub fn has_zipkin_spans(&self) -> bool {
         self.scopes.entries().iter().any(|entry| entry.record.is_zipkin())
@@ -470,6 +488,7 @@ impl SpanTable {
         self.batch_bytes
             + self.rows.capacity() * (size_of::<SpanTableRow>() + MetricsColumns::ROW_BYTES + 4 + 4)
             + self.traces.capacity() * size_of::<SpanTableTrace>()
+            + self.rootless.len() * 10
             + self.trace_index.capacity() * 5
             + self.identities.capacity() * 9
             + self.resources.memory_bytes()

@@ -240,11 +240,17 @@ impl SpanSource for BlockSource {
             let rootless =
                 (0..).zip(index.traces().entries()).filter(|(_, it)| it.root().is_none());
             let traces = rootless.map(|(ordinal, it)| CandidateTrace::new(ordinal, &it.extent()));
-            Ok(Vec::from_iter(traces.filter(|trace| is_wanted(trace))))
+            Ok(Box::<[CandidateTrace]>::from_iter(traces))
         };
-        let mut traces = self.look_up(&self.borrow_index().await?, list).await?;
-        traces.retain(|trace| !self.is_deleted(&trace.id));
-        Ok(traces)
+        // Cached, because most searches ask, however little else they read.
+        let read = async {
+            let traces = self.look_up(&self.borrow_index().await?, list).await?;
+            let bytes = size_of_val(&*traces);
+            Ok((traces, bytes))
+        };
+        let traces = self.get_or_load_part(CachedPartKind::RootlessTraces, read).await?;
+        let is_listed = |trace: &&CandidateTrace| is_wanted(trace) && !self.is_deleted(&trace.id);
+        Ok(traces.iter().filter(is_listed).copied().collect())
     }
 
     async fn tag_names(

@@ -288,14 +288,9 @@ impl SpanSource for TableSource {
     ) -> Result<Vec<CandidateTrace>, QueryError> {
         self.compute(move |table, rows_max| {
             let snapshot = TableSnapshot::new(table, rows_max);
-            let is_root = |row| table.row_summary(row).is_some_and(|span| span.is_root);
-            let mut traces = Vec::new();
-            for trace in (0..table.trace_count()).filter_map(|at| snapshot.candidate(at)) {
-                if is_wanted(&trace) && !table.rows_of_trace(trace.ordinal, rows_max).any(is_root) {
-                    traces.push(trace);
-                }
-            }
-            Ok(traces)
+            let ordinals = table.rootless_traces(rows_max).into_iter();
+            let traces = ordinals.filter_map(|ordinal| snapshot.candidate(ordinal));
+            Ok(traces.filter(|trace| is_wanted(trace)).collect())
         })
         .await
     }

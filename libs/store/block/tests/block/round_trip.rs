@@ -375,6 +375,19 @@ proptest! {
     }
 
     #[test]
+    fn every_prefix_of_a_table_knows_its_traces_without_a_root(batches in batches()) {
+        let (table, ..) = store(&batches);
+        let (mut seen, mut with_root) = (BTreeSet::new(), BTreeSet::new());
+        for row in 0..table.row_count() {
+            prop_assert_eq!(table.rootless_traces(row), &seen - &with_root);
+            let trace = table.trace_of_row(row).unwrap();
+            seen.insert(trace);
+            with_root.extend(table.row_summary(row).unwrap().is_root.then_some(trace));
+        }
+        prop_assert_eq!(table.rootless_traces(table.row_count()), &seen - &with_root);
+    }
+
+    #[test]
     fn parents_match_the_unshared_trace(batches in batches()) {
         let (_, opened, traces) = store(&batches);
         let mut first = 0u32;

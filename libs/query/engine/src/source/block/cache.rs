@@ -54,6 +54,7 @@ pub(super) enum CachedPartKind {
     FragmentSpanIds,
     /// The same for all their columns.
     FragmentColumns,
+    RootlessTraces,
     TagNames,
     /// The span trees of some traces, by a hash of their IDs.
     SpanTrees(u64),
@@ -88,6 +89,7 @@ impl CachedPartKind {
             | CachedPartKind::RollupDirectory
             | CachedPartKind::FragmentSpanIds
             | CachedPartKind::FragmentColumns
+            | CachedPartKind::RootlessTraces
             | CachedPartKind::TagNames
             | CachedPartKind::Text(_)
             | CachedPartKind::Index(_) => 64,
