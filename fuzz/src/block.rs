@@ -49,6 +49,7 @@ fn build_block(spans: u64, rollup: RollupOptions) -> Bytes {
         page_bytes: 20_000,
         rollup: Some(rollup),
         text_index: true,
+        span_types: true,
         span_sizes: true,
         nesting: true,
         verified_roots: true,

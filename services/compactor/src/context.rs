@@ -1,8 +1,8 @@
 //! The settings, services and caches that the steps of a job share.
 
-use clew_block::CompactionMeta;
+use clew_block::{BlockOptions, CompactionMeta};
 use clew_bucket::Bucket;
-use clew_catalog::{Generation, Topology};
+use clew_catalog::{FeatureLevel, Generation, Topology};
 use clew_cluster_client::ShardClient;
 use clew_model::semconv::CountingRules;
 use clew_rollup::{Rollup, RollupOptions, RollupSelection};
@@ -45,6 +45,16 @@ impl MergeContext<'_> {
         self.config
             .rollups
             .with_rules(of_inputs.fold(self.topology.feature_level.counting_rules(), Ord::max))
+    }
+
+    /// How the outputs are written.
+    pub(crate) fn block_options(&self, rollup: RollupOptions) -> BlockOptions {
+        BlockOptions {
+            page_level: self.config.zstd_level,
+            rollup: Some(rollup),
+            span_types: self.topology.feature_level >= FeatureLevel::SPAN_TYPES,
+            ..BlockOptions::default()
+        }
     }
 
     /// The usage of some inputs, which their spans do not tell.

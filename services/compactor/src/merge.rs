@@ -100,11 +100,7 @@ impl TenantMerge {
         // Only checkpoints need to know.
         let is_recounted =
             inputs.iter().filter_map(|input| input.rules).any(|rules| rules != rollup.rules);
-        let options = BlockOptions {
-            page_level: config.zstd_level,
-            rollup: Some(rollup),
-            ..BlockOptions::default()
-        };
+        let options = context.block_options(rollup);
         let deletions = spec.deletions.iter().filter(|deletion| deletion.tenant == tenant);
         let meta = BlockMeta {
             tenant: tenant.clone(),

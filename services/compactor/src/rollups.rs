@@ -63,13 +63,14 @@ pub(crate) async fn keep_rollups(
         compaction_meta: context.compaction_meta.clone(),
     };
     let names = deleted_names(spec, tenant);
+    let block_options = context.block_options(options.clone());
     let write = move || {
         let mut rollup = names.erase(sum.take(), options.replace_ids);
         rollup.remove_exemplars();
         let TimeInterval { start, end } = period;
         // The usage of log records alone would give a block without times.
         (rollup.count(SeriesFamily::Operations) > 0)
-            .then(|| write_rollup(&rollup, options, (start, end), meta))
+            .then(|| write_rollup(&rollup, &block_options, (start, end), meta))
     };
     match context.throttle.compute(write).await?.transpose()? {
         Some(bytes) => output.put(tenant_spec, OutputBlock { bytes, ids: None }).await,

@@ -16,7 +16,7 @@ use clew_block::{
     Block, BlockMeta, BlockOptions, BlockOrigin, CompactionMeta, TablePrefix, TraceFilter,
     write_block_with_logs,
 };
-use clew_catalog::{CommitFlush, FlushOutcome, ObjectKey, ObjectMeta, TenantBlock};
+use clew_catalog::{CommitFlush, FeatureLevel, FlushOutcome, ObjectKey, ObjectMeta, TenantBlock};
 use clew_model::semconv::CountingRules;
 use clew_model::{ErrorKind, TenantId, inject_bug};
 use clew_raft::LogId;
@@ -177,6 +177,7 @@ impl Shard {
         let options = BlockOptions {
             page_level: self.config.flush.zstd_level,
             rollup: Some(rollup),
+            span_types: level >= FeatureLevel::SPAN_TYPES,
             ..BlockOptions::default()
         };
         inject_bug!("flush::old_index", let options = BlockOptions { nesting: false, ..options });

@@ -9,7 +9,7 @@
 //! their number (varint), the rows of their children counted from the page's first (4 bytes each,
 //! little endian, ascending), then the IDs (8 bytes each). Earlier writers left that out.
 //! One more column may follow: the size of each span as OTLP.
-//! In version 3, the first two columns are [`times`], and the others are compressed.
+//! From version 3 on, the first two columns are [`times`], and the others are compressed.
 
 pub(crate) mod lazy;
 pub(crate) mod narrow;
@@ -22,8 +22,8 @@ use bytes::Bytes;
 use clew_model::wire::{put_varint, unzigzag, zigzag};
 
 use self::lazy::{ColumnEncoding, LazyColumn};
-use self::times::put_times;
-use crate::encoding::bitpacking::put_compressed_column;
+use self::times::{CallTrees, put_times};
+use crate::encoding::bitpacking::{PackedColumn, put_compressed_column};
 use crate::encoding::codec::{Compressor, SectionReader, to_u32, verify_checksum};
 use crate::error::BlockError;
 use crate::format::footer::FormatVersion;
@@ -70,6 +70,8 @@ pub(crate) struct ColumnsWriter {
     external_parents: ExternalParentIds,
     /// `None` if the block does not store them.
     sizes: Option<Vec<u64>>,
+    /// Whether starts refer to the siblings of their spans.
+    uses_trees: bool,
     zstd: Compressor,
 }
 
@@ -105,8 +107,9 @@ pub(crate) struct ColumnRow {
 }
 
 impl ColumnsWriter {
-    pub(crate) fn new(has_sizes: bool) -> ColumnsWriter {
-        ColumnsWriter { sizes: has_sizes.then(Vec::new), ..ColumnsWriter::default() }
+    pub(crate) fn new(version: FormatVersion, has_sizes: bool) -> ColumnsWriter {
+        let uses_trees = version >= FormatVersion::V4;
+        ColumnsWriter { sizes: has_sizes.then(Vec::new), uses_trees, ..ColumnsWriter::default() }
     }
 
     pub(crate) fn push(&mut self, row: u32, values: &ColumnRow) {
@@ -133,10 +136,11 @@ impl ColumnsWriter {
     /// Appends the chunk of the page and begins the next.
     pub(crate) fn finish(&mut self, out: &mut Vec<u8>) -> Result<(), BlockError> {
         out.append(&mut self.ids);
-        for (times, uses_deltas) in [(&mut self.starts, true), (&mut self.durations, false)] {
-            put_times(out, times, uses_deltas, &mut self.zstd)?;
-            times.clear();
-        }
+        let trees = CallTrees { parents: &self.parents, durations: &self.durations };
+        put_times(out, &self.starts, true, self.uses_trees.then_some(trees), &mut self.zstd)?;
+        put_times(out, &self.durations, false, None, &mut self.zstd)?;
+        self.starts.clear();
+        self.durations.clear();
         let mut put = |out: &mut Vec<u8>, column: &mut Vec<u64>| -> Result<(), BlockError> {
             put_compressed_column(out, column, &mut self.zstd)?;
             column.clear();
@@ -158,7 +162,7 @@ pub(crate) struct ColumnChunk {
     /// The size of the stored bytes that it keeps.
     stored_bytes: usize,
     ids: Bytes,
-    pub(crate) starts: LazyColumn,
+    starts: LazyColumn,
     pub(crate) durations: LazyColumn,
     pub(crate) resources: LazyColumn,
     pub(crate) kinds: LazyColumn,
@@ -177,12 +181,14 @@ impl ColumnChunk {
     pub(crate) fn open(bytes: &Bytes, entry: &PageEntry) -> Result<ColumnChunk, BlockError> {
         let (rows, mut rest) = (entry.rows, bytes.clone());
         let ids = rest.split_to(size_of_val(read_span_ids(bytes, entry)?));
-        let (times, numbers) = match entry.version {
-            FormatVersion::V2 => (ColumnEncoding::Packed, ColumnEncoding::Packed),
-            FormatVersion::V3 => (ColumnEncoding::Times, ColumnEncoding::Compressed),
+        use ColumnEncoding::{CallTimes, Compressed, Packed, Times};
+        let (starts, durations, numbers) = match entry.version {
+            FormatVersion::V2 => (Packed, Packed, Packed),
+            FormatVersion::V3 => (Times, Times, Compressed),
+            FormatVersion::V4 => (CallTimes, Times, Compressed),
         };
         let mut next = |encoding| LazyColumn::take(&mut rest, rows, encoding);
-        let (starts, durations, resources) = (next(times)?, next(times)?, next(numbers)?);
+        let (starts, durations, resources) = (next(starts)?, next(durations)?, next(numbers)?);
         let (kinds, statuses, parents) = (next(numbers)?, next(numbers)?, next(numbers)?);
         let (external_parent_rows, external_parent_ids, mut rest) = parse_external_parents(&rest)?;
         // Bytes after this column are ignored, for forward compatibility.
@@ -207,6 +213,7 @@ impl ColumnChunk {
     /// Like [`ColumnChunk::open`], but decodes all columns at once.
     pub(crate) fn parse(bytes: &Bytes, entry: &PageEntry) -> Result<ColumnChunk, BlockError> {
         let mut chunk = ColumnChunk::open(bytes, entry)?;
+        chunk.starts();
         let ColumnChunk { starts, durations, resources, kinds, statuses, parents, sizes, .. } =
             &mut chunk;
         let columns = [starts, durations, resources, kinds, statuses, parents];
@@ -222,6 +229,18 @@ impl ColumnChunk {
             }
         }
         Ok(chunk)
+    }
+
+    /// The start of each span after that of its trace.
+    #[inline]
+    pub(crate) fn starts(&self) -> &PackedColumn {
+        self.starts.values_with(|| {
+            [&self.parents, &self.durations].map(|column| {
+                let mut values = Vec::new();
+                column.values().unpack(&mut values);
+                values
+            })
+        })
     }
 
     /// Fails if one of the columns that were used is malformed.
@@ -241,6 +260,7 @@ impl ColumnChunk {
         rows.ids.clear();
         rows.ids.extend_from_slice(self.ids.as_chunks::<ID_BYTES>().0);
         let UnpackedRows { starts, durations, resources, kinds, statuses, parents, .. } = rows;
+        self.starts();
         let columns = [
             (&self.starts, starts),
             (&self.durations, durations),
@@ -282,7 +302,7 @@ impl ColumnChunk {
     }
 
     pub(crate) fn start_in_trace(&self, row: u32) -> Option<u64> {
-        self.starts.values().get(self.row_offset(row)?)
+        self.starts().get(self.row_offset(row)?)
     }
 
     pub(crate) fn duration(&self, row: u32) -> Option<u64> {

@@ -5,3 +5,4 @@ pub(crate) mod codec;
 pub(crate) mod compare;
 pub(crate) mod hash;
 pub(crate) mod simd;
+pub(crate) mod varying_number;

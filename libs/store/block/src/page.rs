@@ -2,16 +2,20 @@
 //! bounded size. The page directory maps traces to pages.
 //!
 //! The fields in the columns section (IDs, times, resource, kind, status, parent) are not repeated
-//! in the page. The fields that a span has and their order, its *shape*, is kept once per block. A
-//! page holds which shape each row has and, field by field, the values. Reassembling a span gives
-//! exactly the bytes that were sent.
+//! in the page. The fields that a span has and their order, its *shape*, is kept once per block, and so
+//! is its [type](types): the shape with the values that many spans repeat. A page holds the type of each
+//! row and, field by field, the other values. Reassembling a span gives exactly the bytes that were sent.
 //!
 //! Stored form: raw and packed length of the codes, raw and packed length of the text (varints),
-//! codes (zstd), text (zstd), plain bytes. In the order of writing: the smallest start of its
-//! traces (8 bytes, codes); number of traces (varint, codes); per trace its ID (16 bytes, plain),
-//! its start minus the smallest (varint, codes), its rows here (varint, codes); the rows' shapes
-//! and the rows' scopes as columns of numbers; then every field's values in the order of fields, as
-//! in [`values`]. A trace larger than a page has pages of its own; the parts repeat its ID.
+//! codes (zstd), text (zstd, with the block's common text as its dictionary), plain bytes. In the order
+//! of writing: the number of traces (varint, codes); their IDs (16 bytes each, plain); their starts, as a
+//! column of numbers; the number of rows that each has here and the type of each row (varints, codes); then
+//! every field's [open values](open_values) in the order of fields. A trace larger than a page has pages of
+//! its own; the parts repeat its ID.
+//!
+//! Before format 4, a page begins with the smallest start (8 bytes, codes), and each trace has its start
+//! minus that before its number of rows. The rows' shapes and scopes stand in place of the types, as columns
+//! of numbers. All values of every field follow, as in [`values`].
 
 mod all_values;
 mod assemble;
@@ -21,11 +25,14 @@ mod decode;
 mod fields;
 mod interned;
 mod interner;
+mod open_values;
 mod read_values;
 mod row_shapes;
 mod scan;
 mod shapes;
 mod shred;
+mod typed_columns;
+mod types;
 mod value_dictionary;
 mod values;
 mod write;
@@ -67,8 +74,10 @@ pub(crate) struct PageSections {
     pub(crate) directory: Vec<u8>,
     /// The raw shapes.
     pub(crate) shapes: Vec<u8>,
-    /// The raw value dictionary.
+    /// The raw value dictionary, with the types.
     pub(crate) values: Vec<u8>,
+    /// The type of each row, unless the format has none.
+    pub(crate) row_types: Option<Vec<u32>>,
     pub(crate) entries: Vec<PageEntry>,
 }
 

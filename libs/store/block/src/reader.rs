@@ -248,7 +248,7 @@ impl Block {
             return Err(BlockError::corrupt("trace table", "it belongs to another block"));
         }
         let postings = self.verify_section(SectionKind::Postings, &sections.postings)?;
-        let postings = Postings::parse(&postings)?;
+        let postings = Postings::parse(&postings, self.footer.version)?;
         let counts = IndexPartCounts {
             frames: postings.len(),
             pages: self.pages.entries().len(),

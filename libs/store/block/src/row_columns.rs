@@ -426,7 +426,7 @@ impl RowColumns for &BlockSearcher {
     }
 
     fn require_values(&self) {
-        self.parts.require_values();
+        self.parts.require_values(&self.postings);
     }
 
     fn may_have_attribute(&self, name: &str, rows: &RowSet) -> Result<bool, BlockError> {

@@ -21,7 +21,7 @@ use clew_model::TimeInterval;
 use clew_model::otlp::SpanView;
 use clew_model::trace::{ResourceRecord, ScopeRecord, Trace};
 use clew_model::wire::WireError;
-use clew_rollup::{Rollup, RollupOptions};
+use clew_rollup::Rollup;
 
 use self::assemble::BlockAssembler;
 pub use self::attribute_keys::AttributeKeys;
@@ -186,12 +186,11 @@ impl BlockWriter {
 /// [`BlockError::Engine`] if the index or the compressor fails.
 pub fn write_rollup(
     rollup: &Rollup,
-    options: RollupOptions,
+    options: &BlockOptions,
     period: (u64, u64),
     meta: BlockMeta,
 ) -> Result<Vec<u8>, BlockError> {
-    let options = BlockOptions { rollup: Some(options), ..BlockOptions::default() };
-    let mut assembler = BlockAssembler::new(&options, meta, 0)?;
+    let mut assembler = BlockAssembler::new(options, meta, 0)?;
     assembler.keep_rollup(rollup, &rollup::STEPS[1..], period)?;
     assembler.finish(&[])
 }

@@ -77,6 +77,8 @@ impl FeatureLevel {
     pub const CONDITIONAL_SETTINGS: FeatureLevel = FeatureLevel(9);
     /// Every node knows version 5 of the counting rules.
     pub const COUNTING_RULES_V5: FeatureLevel = FeatureLevel(9);
+    /// Blocks have span types, and thus format 4.
+    pub const SPAN_TYPES: FeatureLevel = FeatureLevel(9);
 
     /// The latest rules by which all nodes of a cluster at this level can count spans.
     pub fn counting_rules(self) -> CountingRules {

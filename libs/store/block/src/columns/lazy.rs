@@ -5,7 +5,7 @@ use std::sync::OnceLock;
 use bytes::Bytes;
 
 use super::SECTION;
-use super::times::parse_times;
+use super::times::{CallTrees, parse_times};
 use crate::encoding::bitpacking::PackedColumn;
 use crate::encoding::codec::SectionReader;
 use crate::error::BlockError;
@@ -19,6 +19,8 @@ pub(super) enum ColumnEncoding {
     Packed,
     Compressed,
     Times,
+    /// Times that refer to the parents and durations of their rows.
+    CallTimes,
 }
 
 #[derive(Debug, Clone)]
@@ -46,7 +48,7 @@ impl LazyColumn {
                 let (raw_length, _frame) = (reader.varint_u32()?, reader.bytes()?);
                 (reader.remaining(), raw_length as usize)
             }
-            ColumnEncoding::Times => {
+            ColumnEncoding::Times | ColumnEncoding::CallTimes => {
                 let (_length, _codes, _bits) =
                     (reader.varint_u32()?, reader.bytes()?, reader.bytes()?);
                 (reader.remaining(), rows as usize * DECODED_TIME_BYTES)
@@ -61,8 +63,14 @@ impl LazyColumn {
     /// The values. A malformed column has none, and fails [`LazyColumn::check`] from then on.
     #[inline]
     pub(crate) fn values(&self) -> &PackedColumn {
+        self.values_with(Default::default)
+    }
+
+    /// As [`LazyColumn::values`], for a column that may need the parents and the durations.
+    #[inline]
+    pub(super) fn values_with(&self, trees: impl FnOnce() -> [Vec<u64>; 2]) -> &PackedColumn {
         static EMPTY: PackedColumn = PackedColumn::empty();
-        self.decoded.get_or_init(|| self.decode()).as_ref().unwrap_or(&EMPTY)
+        self.decoded.get_or_init(|| self.decode(trees).ok()).as_ref().unwrap_or(&EMPTY)
     }
 
     /// Decodes the column now, and releases its stored form.
@@ -83,12 +91,16 @@ impl LazyColumn {
         self.decoded_bytes
     }
 
-    fn decode(&self) -> Option<PackedColumn> {
-        let parse = match self.encoding {
-            ColumnEncoding::Packed => PackedColumn::parse,
-            ColumnEncoding::Compressed => PackedColumn::parse_compressed,
-            ColumnEncoding::Times => parse_times,
-        };
-        Some(parse(&self.stored, self.rows).ok()?.0)
+    fn decode(&self, trees: impl FnOnce() -> [Vec<u64>; 2]) -> Result<PackedColumn, BlockError> {
+        let LazyColumn { stored, rows, .. } = self;
+        match self.encoding {
+            ColumnEncoding::Packed => Ok(PackedColumn::parse(stored, *rows)?.0),
+            ColumnEncoding::Compressed => Ok(PackedColumn::parse_compressed(stored, *rows)?.0),
+            ColumnEncoding::Times => parse_times(stored, *rows, None),
+            ColumnEncoding::CallTimes => {
+                let [parents, durations] = &trees();
+                parse_times(stored, *rows, Some(CallTrees { parents, durations }))
+            }
+        }
     }
 }

@@ -31,6 +31,19 @@ impl NarrowColumn {
         }
     }
 
+    /// Writes numbers of 16 bits as all low bytes, and then all high ones. Of a duration, only the high
+    /// byte compresses.
+    pub(crate) fn write_planes(numbers: &[u32]) -> Vec<u8> {
+        let plane = |at: usize| numbers.iter().map(move |number| number.to_le_bytes()[at]);
+        plane(0).chain(plane(1)).collect()
+    }
+
+    pub(crate) fn parse_planes(bytes: Bytes, rows: u32) -> Result<NarrowColumn, BlockError> {
+        let (low, high) = bytes.split_at(bytes.len() / 2);
+        let numbers = Vec::from_iter(low.iter().zip(high).map(|(low, high)| [*low, *high]));
+        NarrowColumn::parse(numbers.into_flattened().into(), rows)
+    }
+
     pub(crate) const fn memory_bytes(&self) -> usize {
         self.bytes.len()
     }
@@ -76,6 +89,13 @@ pub(crate) fn entry_or_max(entries: &[u32], number: u32) -> u32 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn planes_are_read_back() {
+        let planes = NarrowColumn::write_planes(&[3, 65_535, 256]);
+        let read = NarrowColumn::parse_planes(planes.into(), 3).unwrap();
+        assert_eq!(read.map_rows(&[0, 1, 2], u32::from), [3, 65_535, 256]);
+    }
 
     #[test]
     fn numbers_of_every_width_are_read_back() {

@@ -7,6 +7,10 @@ use crate::encoding::bitpacking::put_column;
 
 #[test]
 fn rows_round_trip() {
+    [FormatVersion::V3, FormatVersion::V4].into_iter().for_each(assert_rows_round_trip);
+}
+
+fn assert_rows_round_trip(version: FormatVersion) {
     let rows = [
         (ParentLocation::Root, 3u32),
         (ParentLocation::Row(3), 4),
@@ -14,7 +18,7 @@ fn rows_round_trip() {
         (ParentLocation::Elsewhere, 6),
         (ParentLocation::Row(3), 7),
     ];
-    let mut writer = ColumnsWriter::new(true);
+    let mut writer = ColumnsWriter::new(version, true);
     for (parent, row) in rows {
         writer.push(
             row,
@@ -33,7 +37,7 @@ fn rows_round_trip() {
     }
     let mut bytes = Vec::new();
     writer.finish(&mut bytes).unwrap();
-    let entry = PageEntry { version: FormatVersion::V3, ..entry(5, &bytes) };
+    let entry = PageEntry { version, ..entry(5, &bytes) };
     let columns = ColumnChunk::parse(&Bytes::from(bytes), &entry).unwrap();
     let mut unpacked = UnpackedRows::default();
     columns.unpack(&mut unpacked);

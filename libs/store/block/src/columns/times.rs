@@ -1,42 +1,83 @@
-//! The columns of starts and durations in version 3. Times spread over many orders of magnitude, and
-//! one trace may have clocks of several precisions, so each value has a width and a unit of its own.
+//! The columns of starts and durations from version 3 on. Each time is a [`VaryingNumber`], which is added
+//! to one of a few *references*: zero, the time before it, and in the starts of version 4 also the end
+//! of the span's previous sibling, or the start of its parent if it has none.
 //!
-//! Stored form: a compressed column with a code for each value, which is four times its bit width
-//! plus flags; then the bits of all values without their leading ones (bytes).
+//! Stored form: a compressed column with a code for each time, which is the code of its number times the
+//! number of references, plus the reference; then the bits of all numbers (bytes).
 
 use bytes::Bytes;
 
-use super::SECTION;
+use super::{ParentLocation, SECTION};
 use crate::encoding::bitpacking::{
-    PackedColumn, bits_at, put_column, put_compressed_column, put_varying_bits,
+    PackedColumn, put_column, put_compressed_column, put_varying_bits,
 };
-use crate::encoding::codec::{Compressor, SectionReader, put_bytes};
+use crate::encoding::codec::{Compressor, SectionReader, put_bytes, to_u32};
+use crate::encoding::varying_number::{VaryingNumber, VaryingNumberReader};
 use crate::error::BlockError;
 
-/// The value is added to the previous one.
-const DELTA: u64 = 1;
-const THOUSANDS: u64 = 2;
-const WIDTH_SHIFT: u32 = 2;
+/// The parent and duration columns of a page.
+#[derive(Clone, Copy)]
+pub(super) struct CallTrees<'a> {
+    pub(super) parents: &'a [u64],
+    pub(super) durations: &'a [u64],
+}
 
-/// Appends a column. `uses_deltas` suits values that mostly ascend.
+/// Yields the references of one row after the other.
+struct TimeReferences<'a> {
+    trees: Option<CallTrees<'a>>,
+    before: u64,
+    /// For each row so far, the end of its latest child, or else its own start.
+    resumed: Vec<u64>,
+}
+
+impl<'a> TimeReferences<'a> {
+    fn new(trees: Option<CallTrees<'a>>) -> TimeReferences<'a> {
+        let resumed = Vec::with_capacity(trees.map_or(0, |trees| trees.parents.len()));
+        TimeReferences { trees, before: 0, resumed }
+    }
+
+    /// Passes the references of the next row to `resolve`, which returns the row's time.
+    #[inline]
+    fn next(&mut self, resolve: impl FnOnce(&[u64]) -> u64) -> u64 {
+        let Some(CallTrees { parents, durations }) = self.trees else {
+            self.before = resolve(&[0, self.before]);
+            return self.before;
+        };
+        let at = self.resumed.len();
+        let parent = match parents.get(at).and_then(|it| ParentLocation::decode(to_u32(at), *it)) {
+            Some(ParentLocation::Row(parent)) => self.resumed.get_mut(parent as usize),
+            _ => None,
+        };
+        self.before = resolve(&[0, self.before, parent.as_deref().copied().unwrap_or(0)]);
+        if let (Some(resumed), Some(duration)) = (parent, durations.get(at)) {
+            *resumed = self.before.wrapping_add(*duration);
+        }
+        self.resumed.push(self.before);
+        self.before
+    }
+}
+
+/// Appends a column. Unless its times `ascend` within traces, they only refer to zero.
 pub(super) fn put_times(
     out: &mut Vec<u8>,
     times: &[u64],
-    uses_deltas: bool,
+    ascend: bool,
+    trees: Option<CallTrees<'_>>,
     zstd: &mut Compressor,
 ) -> Result<(), BlockError> {
-    let (mut codes, mut before) = (Vec::with_capacity(times.len()), 0);
+    let (mut codes, mut references) = (Vec::with_capacity(times.len()), TimeReferences::new(trees));
     let values = times.iter().map(|&time| {
-        let (mut value, mut flags) = (time, 0);
-        if uses_deltas && time >= before {
-            (value, flags) = (time - before, DELTA);
-        }
-        if value % 1000 == 0 {
-            (value, flags) = (value / 1000, flags | THOUSANDS);
-        }
-        before = time;
-        codes.push(u64::from(u64::BITS - value.leading_zeros()) << WIDTH_SHIFT | flags);
-        value.checked_ilog2().map_or((0, 0), |width| (value ^ (1 << width), width))
+        let mut bits = (0, 0);
+        references.next(|references| {
+            let usable = (0..).zip(references).take(if ascend { usize::MAX } else { 1 });
+            let nearest = usable.filter(|(_, it)| **it <= time).max_by_key(|(_, it)| **it);
+            let (index, reference) = nearest.unwrap_or((0, &0));
+            let number = VaryingNumber::new(time - reference);
+            codes.push(u64::from(number.code) * references.len() as u64 + index);
+            bits = number.bits;
+            time
+        });
+        bits
     });
     let mut bits = Vec::with_capacity(times.len() * 4);
     put_varying_bits(&mut bits, values);
@@ -45,34 +86,31 @@ pub(super) fn put_times(
     Ok(())
 }
 
-/// Reads a column into a form with random access, and returns it with the bytes after it.
-pub(super) fn parse_times(bytes: &Bytes, rows: u32) -> Result<(PackedColumn, Bytes), BlockError> {
+/// Reads a column into a form with random access.
+pub(super) fn parse_times(
+    bytes: &Bytes,
+    rows: u32,
+    trees: Option<CallTrees<'_>>,
+) -> Result<PackedColumn, BlockError> {
     let (codes, rest) = PackedColumn::parse_compressed(bytes, rows)?;
     let mut reader = SectionReader::new(SECTION, &rest);
-    let (bits, mut times) = (reader.bytes()?, Vec::new());
+    let (mut bits, mut times) = (VaryingNumberReader::new(reader.bytes()?), Vec::new());
     codes.unpack(&mut times);
-    let (mut at, mut before) = (0, 0);
+    let mut references = TimeReferences::new(trees);
     for time in &mut times {
         let code = *time;
-        let value: u64 = match usize::try_from(code >> WIDTH_SHIFT) {
-            Ok(0) => 0,
-            Ok(width @ 1..=64) => {
-                let low = bits_at(bits, at, width - 1);
-                at += width - 1;
-                1 << (width - 1) | low
-            }
-            _ => return Err(reader.corrupt("a column is too wide")),
-        };
-        let value = if code & THOUSANDS == 0 { value } else { value.wrapping_mul(1000) };
-        *time = if code & DELTA == 0 { value } else { value.wrapping_add(before) };
-        before = *time;
+        *time = references.next(|references| {
+            let count = references.len() as u64;
+            let reference = references[usize::try_from(code % count).unwrap_or(0)];
+            reference.wrapping_add(bits.read(code / count))
+        });
     }
-    if at.div_ceil(8) != bits.len() {
-        return Err(reader.corrupt("its times have a different length than stated"));
+    if !bits.is_at_end() {
+        return Err(reader.corrupt("its times do not fit their bits"));
     }
     let mut packed = Vec::new();
     put_column(&mut packed, &times);
-    Ok((PackedColumn::parse(&packed.into(), rows)?.0, rest.slice_ref(reader.rest())))
+    Ok(PackedColumn::parse(&packed.into(), rows)?.0)
 }
 
 #[cfg(test)]
@@ -88,14 +126,18 @@ mod tests {
 
     proptest! {
         #[test]
-        fn times_round_trip(times in prop::collection::vec(time(), 0..300), uses_deltas: bool) {
+        fn times_round_trip(
+            rows in prop::collection::vec((time(), 0u64..12, time()), 0..300),
+            ascend: bool,
+            uses_trees: bool,
+        ) {
+            let (times, parents, durations): (Vec<_>, Vec<_>, Vec<_>) = rows.into_iter().collect();
+            let trees = uses_trees.then_some(CallTrees { parents: &parents, durations: &durations });
             let (mut stored, mut read) = (Vec::new(), Vec::new());
-            put_times(&mut stored, &times, uses_deltas, &mut Compressor::default()).unwrap();
+            put_times(&mut stored, &times, ascend, trees, &mut Compressor::default()).unwrap();
             stored.push(7);
-            let rows = u32::try_from(times.len()).unwrap();
-            let (column, rest) = parse_times(&stored.into(), rows).unwrap();
-            column.unpack(&mut read);
-            prop_assert_eq!((read, rest.to_vec()), (times, vec![7]));
+            parse_times(&stored.into(), to_u32(times.len()), trees).unwrap().unpack(&mut read);
+            prop_assert_eq!(read, times);
         }
     }
 }

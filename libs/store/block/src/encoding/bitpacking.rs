@@ -39,22 +39,27 @@ pub(crate) fn put_column(out: &mut Vec<u8>, values: &[u64]) {
     out.extend_from_slice(&bits);
 }
 
-/// Appends a compressed column. Values take whole bytes and have no base, so that zstd finds the
-/// sequences that traces of the same shape repeat.
+/// Appends a column whose values take whole bytes and have no base, so that zstd finds the sequences
+/// that traces of the same shape repeat.
+pub(crate) fn put_aligned_column(out: &mut Vec<u8>, values: &[u64]) {
+    let highest = values.iter().copied().max().unwrap_or(0);
+    let width = (u64::BITS - highest.leading_zeros()).next_multiple_of(8);
+    put_varint(out, values.len() as u64);
+    for _ in values.chunks(BLOCK) {
+        out.extend_from_slice(&0u64.to_le_bytes());
+        out.push(width.to_le_bytes()[0]);
+    }
+    put_bits(out, values.iter().copied(), width);
+}
+
+/// Appends a compressed column.
 pub(crate) fn put_compressed_column(
     out: &mut Vec<u8>,
     values: &[u64],
     zstd: &mut Compressor,
 ) -> Result<(), BlockError> {
-    let highest = values.iter().copied().max().unwrap_or(0);
-    let width = (u64::BITS - highest.leading_zeros()).next_multiple_of(8);
     let mut raw = Vec::with_capacity(values.len() * 3);
-    put_varint(&mut raw, values.len() as u64);
-    for _ in values.chunks(BLOCK) {
-        raw.extend_from_slice(&0u64.to_le_bytes());
-        raw.push(width.to_le_bytes()[0]);
-    }
-    put_bits(&mut raw, values.iter().copied(), width);
+    put_aligned_column(&mut raw, values);
     put_varint(out, raw.len() as u64);
     put_bytes(out, &zstd.compress(&raw, ZSTD_LEVEL)?);
     Ok(())

@@ -5,6 +5,7 @@ use std::cell::Cell;
 use bytes::Bytes;
 use clew_model::byte_reader::{ByteReader, DecodeContext};
 use clew_model::wire::put_varint;
+use zstd::zstd_safe::DCtx;
 
 use crate::error::BlockError;
 
@@ -79,12 +80,12 @@ thread_local! {
     /// The context of the last [`Decompressor`] on this thread. It holds only memory, since frames
     /// are independent. Creating one detects CPU features, which in a virtual machine can take as
     /// long as decompressing a small section, and blocks are opened by the thousand.
-    static SPARE_CONTEXT: Cell<Option<zstd::bulk::Decompressor<'static>>> = const { Cell::new(None) };
+    static SPARE_CONTEXT: Cell<Option<DCtx<'static>>> = const { Cell::new(None) };
 }
 
 /// Decompresses zstd frames.
 #[derive(Default)]
-pub(crate) struct Decompressor(Option<zstd::bulk::Decompressor<'static>>);
+pub(crate) struct Decompressor(Option<DCtx<'static>>);
 
 impl Drop for Decompressor {
     fn drop(&mut self) {
@@ -104,21 +105,35 @@ impl Decompressor {
         packed: &[u8],
         raw_length: usize,
     ) -> Result<Bytes, BlockError> {
+        self.decompress_with(&[], section, packed, raw_length)
+    }
+
+    /// As [`Decompressor::decompress`], for a frame that refers to a dictionary.
+    pub(crate) fn decompress_with(
+        &mut self,
+        dictionary: &[u8],
+        section: &'static str,
+        packed: &[u8],
+        raw_length: usize,
+    ) -> Result<Bytes, BlockError> {
         if raw_length > DECOMPRESSED_BYTES_MAX {
             return Err(BlockError::corrupt(section, "its raw length is out of range"));
         }
-        let to_error = |_| BlockError::corrupt(section, "it cannot be decompressed");
-        let raw = if raw_length <= TRUSTED_RESERVE_BYTES {
-            self.context()?.decompress(packed, raw_length).map_err(to_error)?
+        let failed = || BlockError::corrupt(section, "it cannot be decompressed");
+        let mut raw = Vec::with_capacity(raw_length.min(TRUSTED_RESERVE_BYTES));
+        if raw_length <= TRUSTED_RESERVE_BYTES {
+            self.context()
+                .decompress_using_dict(&mut raw, packed, dictionary)
+                .map_err(|_| failed())?;
         } else {
-            let mut raw = Vec::with_capacity(TRUSTED_RESERVE_BYTES);
-            let decoder = zstd::stream::read::Decoder::with_buffer(packed).map_err(to_error)?;
+            let to_error = |_| failed();
+            let decoder = zstd::stream::read::Decoder::with_dictionary(packed, dictionary)
+                .map_err(to_error)?;
             let mut limited = std::io::Read::take(decoder, raw_length as u64 + 1);
             std::io::Read::read_to_end(&mut limited, &mut raw).map_err(to_error)?;
             // Caches count the length, not the capacity.
             raw.shrink_to_fit();
-            raw
-        };
+        }
         if raw.len() == raw_length {
             Ok(Bytes::from(raw))
         } else {
@@ -126,14 +141,9 @@ impl Decompressor {
         }
     }
 
-    fn context(&mut self) -> Result<&mut zstd::bulk::Decompressor<'static>, BlockError> {
-        let context =
-            match self.0.take().or_else(|| SPARE_CONTEXT.try_with(Cell::take).ok().flatten()) {
-                Some(context) => context,
-                None => zstd::bulk::Decompressor::new()
-                    .map_err(BlockError::engine("starting a decompressor"))?,
-            };
-        Ok(self.0.insert(context))
+    fn context(&mut self) -> &mut DCtx<'static> {
+        let spare = || SPARE_CONTEXT.try_with(Cell::take).ok().flatten();
+        self.0.get_or_insert_with(|| spare().unwrap_or_else(DCtx::create))
     }
 }
 

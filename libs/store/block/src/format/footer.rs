@@ -25,6 +25,8 @@ pub enum FormatVersion {
     V2 = 2,
     /// Pages share a value dictionary, and more columns and sections are compressed.
     V3 = 3,
+    /// Rows have types, to which pages and posting lists refer.
+    V4 = 4,
 }
 
 impl FormatVersion {
@@ -32,6 +34,7 @@ impl FormatVersion {
         match version {
             2 => Ok(FormatVersion::V2),
             3 => Ok(FormatVersion::V3),
+            4 => Ok(FormatVersion::V4),
             _ => Err(BlockError::UnsupportedVersion { version }),
         }
     }

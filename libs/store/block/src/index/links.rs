@@ -7,10 +7,11 @@
 use bytes::Bytes;
 use clew_model::wire::put_varint;
 
-use crate::encoding::bitpacking::{PackedColumn, put_column};
+use crate::encoding::bitpacking::{PackedColumn, put_aligned_column, put_column};
 use crate::encoding::codec::SectionReader;
 use crate::encoding::hash::hash64;
 use crate::error::BlockError;
+use crate::format::footer::FormatVersion;
 use crate::rowset::row_set::RowSet;
 
 const SECTION: &str = "links";
@@ -21,7 +22,7 @@ pub(crate) fn link_hash(trace: &[u8]) -> u64 {
 }
 
 /// Writes the section from rows and hashes.
-pub(crate) fn put_links(mut links: Vec<(u32, u64)>) -> Vec<u8> {
+pub(crate) fn put_links(mut links: Vec<(u32, u64)>, version: FormatVersion) -> Vec<u8> {
     links.sort_unstable();
     links.dedup();
     let mut out = Vec::new();
@@ -33,8 +34,10 @@ pub(crate) fn put_links(mut links: Vec<(u32, u64)>) -> Vec<u8> {
     let distance = |(row, _): &(u32, u64)| u64::from(row - std::mem::replace(&mut before, *row));
     let distances: Vec<u64> = links.iter().map(distance).collect();
     let hashes: Vec<u64> = links.iter().map(|(_, hash)| *hash).collect();
-    put_column(&mut out, &distances);
-    put_column(&mut out, &hashes);
+    // From format 4 on, the section is compressed, because many spans link to the same trace.
+    let put = if version >= FormatVersion::V4 { put_aligned_column } else { put_column };
+    put(&mut out, &distances);
+    put(&mut out, &hashes);
     out
 }
 
@@ -102,7 +105,7 @@ mod tests {
             links in proptest::collection::vec((0u32..500, 0u8..9), 0..400),
         ) {
             let hashed = links.iter().map(|(row, trace)| (*row, link_hash(&[*trace; 16])));
-            let section = SpanLinkIndex::parse(&Bytes::from(put_links(hashed.collect()))).unwrap();
+            let section = SpanLinkIndex::parse(&Bytes::from(put_links(hashed.collect(), FormatVersion::V4))).unwrap();
             for target_hash in 0..10u8 {
                 let trace_links = links.iter().filter(|(_, trace)| *trace == target_hash);
                 let expected: BTreeSet<u32> = trace_links.map(|(row, _)| *row).collect();

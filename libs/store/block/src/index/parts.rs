@@ -15,6 +15,7 @@ use bytes::Bytes;
 use super::TermDictionary;
 use super::links::SpanLinkIndex;
 use super::locator::{LocatorChunkSource, RareValueLocator};
+use super::postings::{OpenFrame, Postings, RowTypes, TypeExpander};
 use crate::columns::ColumnChunk;
 use crate::columns::narrow::NarrowColumn;
 use crate::columns::start_seconds::StartSecondsColumn;
@@ -47,6 +48,8 @@ pub enum IndexPart {
     RowResources,
     /// The quantized duration of each span.
     QuantizedDurations,
+    /// The type of each span.
+    RowTypes,
     /// A frame of posting lists, by its number.
     Postings(u32),
     /// The columns of a page, by its number.
@@ -70,7 +73,8 @@ pub(crate) enum IndexPartContent {
     Seconds(Arc<StartSecondsColumn>),
     RowResources(NarrowColumn),
     QuantizedDurations(NarrowColumn),
-    Postings(Bytes),
+    RowTypes(Arc<RowTypes>),
+    Postings(Arc<OpenFrame>),
     Columns(Arc<ColumnChunk>),
 }
 
@@ -88,8 +92,9 @@ impl OpenIndexPart {
             | IndexPartContent::QuantizedDurations(column) => column.memory_bytes(),
             IndexPartContent::Numbers(bytes)
             | IndexPartContent::TextChunk(bytes)
-            | IndexPartContent::Postings(bytes)
             | IndexPartContent::Slots(bytes) => bytes.len(),
+            IndexPartContent::RowTypes(types) => types.memory_bytes(),
+            IndexPartContent::Postings(frame) => frame.memory_bytes(),
             IndexPartContent::Columns(chunk) => chunk.memory_bytes(),
         }
     }
@@ -130,7 +135,9 @@ pub(crate) struct LoadedIndexParts {
     row_resources: OnceLock<NarrowColumn>,
     quantized_durations: OnceLock<NarrowColumn>,
     slots: Box<[OnceLock<Bytes>]>,
-    postings: Box<[OnceLock<Bytes>]>,
+    row_types: OnceLock<Arc<RowTypes>>,
+    pub(super) type_expander: TypeExpander,
+    postings: Box<[OnceLock<Arc<OpenFrame>>]>,
     columns: Box<[OnceLock<Arc<ColumnChunk>>]>,
     missing: Mutex<BTreeSet<IndexPart>>,
     /// Whether `missing` has an entry. This is checked for every posting list, so it avoids the
@@ -177,33 +184,37 @@ impl LoadedIndexParts {
         links as Links -> Arc<SpanLinkIndex>;
         seconds as Seconds -> Arc<StartSecondsColumn>;
         row_resources as RowResources -> NarrowColumn;
+        row_types as RowTypes -> Arc<RowTypes>;
         quantized_durations as QuantizedDurations -> NarrowColumn;
     }
 
     /// Requests all parts that hold attribute values.
-    pub(crate) fn require_values(&self) {
+    pub(crate) fn require_values(&self, postings: &Postings) {
         // An index without a cache is fully loaded, and decompresses frames on demand.
         if self.cache.is_some() {
             self.dictionary();
             self.numbers();
-            for frame in 0..self.postings.len() {
-                self.frame(frame);
-            }
+            postings.require_all(self);
         }
     }
 
-    /// The unpacked frame of postings with that number, if it is loaded.
-    pub(crate) fn loaded_frame(&self, number: usize) -> Option<&Bytes> {
-        self.postings.get(number)?.get()
+    /// Whether the frame of postings with that number is loaded. This does not request it.
+    pub(crate) fn has_frame(&self, number: usize) -> bool {
+        self.postings.get(number).is_some_and(|frame| frame.get().is_some())
+    }
+
+    pub(crate) fn has_row_types(&self) -> bool {
+        self.row_types.get().is_some()
     }
 
     /// The unpacked frame of postings with that number.
-    pub(crate) fn frame(&self, number: usize) -> Option<&Bytes> {
+    pub(crate) fn frame(&self, number: usize) -> Option<&OpenFrame> {
         let part = IndexPart::Postings(u32::try_from(number).ok()?);
-        self.get_or_load(self.postings.get(number)?, part, |part| match part {
-            IndexPartContent::Postings(raw) => Some(raw),
+        let frame = self.get_or_load(self.postings.get(number)?, part, |part| match part {
+            IndexPartContent::Postings(frame) => Some(frame),
             _ => None,
-        })
+        });
+        frame.map(Arc::as_ref)
     }
 
     /// The unpacked chunk of the text index with that number.
@@ -272,6 +283,7 @@ impl LoadedIndexParts {
             (_, IndexPartContent::QuantizedDurations(durations)) => {
                 drop(self.quantized_durations.set(durations))
             }
+            (_, IndexPartContent::RowTypes(types)) => drop(self.row_types.set(types)),
             (_, IndexPartContent::TextTerms(terms)) => drop(self.text_terms.set(terms)),
             (IndexPart::TextChunk(number), IndexPartContent::TextChunk(raw)) => {
                 self.text_chunks.get(number as usize).map(|cell| cell.set(raw));

@@ -236,7 +236,7 @@ impl BlockSearcher {
 
     /// About how many bytes of memory the posting lists take.
     pub fn postings_bytes(&self) -> usize {
-        self.postings.raw_length()
+        self.postings.memory_bytes()
     }
 
     pub fn traces(&self) -> &TraceTable {

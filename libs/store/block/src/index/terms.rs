@@ -33,11 +33,10 @@ impl BlockSearcher {
         visit: &mut dyn FnMut(ValueRows<'_>),
     ) -> Result<(), BlockError> {
         if self.parts.has_missing() {
-            self.postings.require(address, &self.parts);
+            self.postings.require(address, count, &self.parts);
             return Ok(());
         }
-        let list = self.postings.list(address, count, self.rows, &self.parts)?;
-        list.map_or(Ok(()), |list| list.visit(visit))
+        self.postings.read_list(address, count, self.rows, &self.parts, |list| list.visit(visit))
     }
 
     /// The pages that may contain a rare string for a key.

@@ -9,11 +9,12 @@ use super::dictionary::{DictionaryWriter, PostingsRange};
 use super::keys::{BlockKey, RareValueSummary};
 use super::links::put_links;
 use super::locator::{LocatorChunks, LocatorWriter, locator_hash};
-use super::postings::PostingsWriter;
+use super::postings::{ListOwner, PostingsWriter};
 use crate::encoding::bitpacking::put_column;
 use crate::encoding::codec::{put_bytes, to_u32};
 use crate::encoding::hash::hash64;
 use crate::error::BlockError;
+use crate::format::footer::FormatVersion;
 use crate::format::page_entry::PageEntry;
 use crate::format::records::{InternedRecord, RecordInterner};
 use crate::lookup::stored_terms::StoredTerms;
@@ -92,10 +93,12 @@ pub(crate) fn write_index(
     resources: &RecordInterner<ResourceRecord>,
     scopes: &RecordInterner<ScopeRecord>,
     pages: &[PageEntry],
+    row_types: Option<Vec<u32>>,
     text: Option<TextIndexWriter>,
     has_nesting: bool,
 ) -> Result<IndexSections, BlockError> {
-    let mut writer = IndexWriter::new(pages, text)?;
+    let version = if row_types.is_some() { FormatVersion::V4 } else { FormatVersion::V3 };
+    let mut writer = IndexWriter::new(pages, row_types, text)?;
     for (ordinal, name) in (0..).zip(intrinsic::NAMES) {
         writer.begin_key(KeyScope::Intrinsic, name);
         match ordinal {
@@ -141,15 +144,12 @@ pub(crate) fn write_index(
         let links = store.terms.links().below(store.rows_max);
         links.filter_map(|(row, hash)| Some((store.block_row(row)?, hash))).collect::<Vec<_>>()
     };
-    writer.finish(stores.iter().flat_map(linked).collect())
+    writer.finish(put_links(stores.iter().flat_map(linked).collect(), version))
 }
 
 struct IndexWriter {
     dictionary: DictionaryWriter,
     postings: PostingsWriter,
-    /// The posting lists of whole keys. They are separate because the dictionary needs contiguous
-    /// term lists.
-    key_postings: PostingsWriter,
     keys: Vec<BlockKey>,
     /// The current dictionary key; its first bytes are the attribute key's ordinal.
     term: Vec<u8>,
@@ -168,7 +168,11 @@ struct IndexWriter {
 }
 
 impl IndexWriter {
-    fn new(pages: &[PageEntry], text: Option<TextIndexWriter>) -> Result<IndexWriter, BlockError> {
+    fn new(
+        pages: &[PageEntry],
+        row_types: Option<Vec<u32>>,
+        text: Option<TextIndexWriter>,
+    ) -> Result<IndexWriter, BlockError> {
         let mut row_pages = Vec::new();
         for (page, entry) in (0u32..).zip(pages) {
             row_pages.resize(row_pages.len() + entry.rows as usize, page);
@@ -182,8 +186,7 @@ impl IndexWriter {
             locator: LocatorWriter::new(),
             numbers: Vec::new(),
             dictionary: DictionaryWriter::new(),
-            postings: PostingsWriter::new(rows),
-            key_postings: PostingsWriter::new(rows),
+            postings: PostingsWriter::new(rows, row_types.as_deref()),
             keys: Vec::new(),
             term: Vec::new(),
             rows: Vec::new(),
@@ -286,9 +289,7 @@ impl IndexWriter {
             }
         }
         if !rows.is_empty() {
-            let start = self.key_postings.position();
-            let count = self.key_postings.put(&mut rows)?;
-            let range = start..self.key_postings.position();
+            let (count, range) = self.postings.put(ListOwner::Key, &mut rows)?;
             self.update_key(|key| key.rare_texts = Some(RareValueSummary { count, range }));
         }
         Ok(())
@@ -348,12 +349,11 @@ impl IndexWriter {
         if rows.is_empty() {
             return Ok(());
         }
-        let start = self.postings.position();
-        let count = self.postings.put(rows)?;
+        let (count, postings) = self.postings.put(ListOwner::Term, rows)?;
         self.term.truncate(PREFIX_BYTES - 1);
         self.term.push(code);
         self.term.extend_from_slice(value);
-        let rows = PostingsRange { count, postings: start..self.postings.position() };
+        let rows = PostingsRange { count, postings };
         self.dictionary.put(&self.term, &rows)?;
         if let Some(key) = self.keys.last_mut() {
             key.terms += 1;
@@ -376,9 +376,7 @@ impl IndexWriter {
     fn put_key_rows(&mut self) -> Result<(), BlockError> {
         let mut rows = std::mem::take(&mut self.key_rows);
         if !rows.is_empty() {
-            let start = self.key_postings.position();
-            let count = self.key_postings.put(&mut rows)?;
-            let postings = start..self.key_postings.position();
+            let (count, postings) = self.postings.put(ListOwner::Key, &mut rows)?;
             self.update_key(|key| (key.rows, key.postings) = (count, postings));
         }
         self.key_rows = rows;
@@ -399,9 +397,9 @@ impl IndexWriter {
         }
     }
 
-    fn finish(mut self, links: Vec<(u32, u64)>) -> Result<IndexSections, BlockError> {
+    fn finish(mut self, links: Vec<u8>) -> Result<IndexSections, BlockError> {
         let dictionary = self.dictionary.finish()?;
-        let shift = self.postings.position();
+        let shift = self.postings.position(ListOwner::Term);
         let moved = |range: &mut std::ops::Range<usize>| {
             *range = range.start + shift..range.end + shift;
         };
@@ -413,7 +411,7 @@ impl IndexWriter {
                 moved(&mut rare.range);
             }
         }
-        let (postings, frames) = self.postings.finish(self.key_postings)?;
+        let (postings, frames) = self.postings.finish()?;
         drop((self.rows, self.key_rows, self.row_pages));
         let locator = self.locator.finish(self.pages);
         let mut directory = Vec::new();
@@ -424,7 +422,7 @@ impl IndexWriter {
             postings,
             directory,
             locator,
-            links: put_links(links),
+            links,
             numbers: self.numbers,
             keys: self.keys,
             text: self.text.map(TextIndexWriter::finish).transpose()?.flatten(),

@@ -33,7 +33,7 @@ pub(crate) fn visit_page_values(
     records: &BlockRecords,
     sink: &mut impl FieldValueSink,
 ) -> Result<(), BlockError> {
-    let page = PageFields::read(packed, entry, records, usize::MAX)?;
+    let page = PageFields::read(packed, entry, records, None)?;
     let counts = page.shapes.values_before(page.shapes.len(), &records.shapes);
     let mut needs_spans = false;
     for ((field, values), count) in records.shapes.fields().iter().zip(&page.columns).zip(counts) {

@@ -60,7 +60,7 @@ impl SpanPage {
         records: &BlockRecords,
     ) -> Result<SpanPage, BlockError> {
         let PageFields { traces, shapes, scopes, columns: fields, stream_bytes } =
-            PageFields::read(packed, entry, records, usize::MAX)?;
+            PageFields::read(packed, entry, records, None)?;
         let column_bytes = |values: &FieldValues| match values {
             FieldValues::Empty => 0,
             FieldValues::Bytes(strings) => strings.memory_bytes(),

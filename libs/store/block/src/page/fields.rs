@@ -3,13 +3,15 @@
 use bytes::Bytes;
 use clew_model::TraceId;
 
-use super::assemble::PageTraceRows;
+use super::assemble::{PageTraceRows, missing_value_error};
 use super::read_values::{FieldValues, IntColumnReader, StreamReaders, StringColumnReader};
 use super::row_shapes::RowShapes;
 use super::shapes::ColumnType;
+use super::typed_columns::TypedRows;
 use super::{BlockRecords, PAGE};
 use crate::encoding::codec::{Decompressor, SectionReader, verify_checksum};
 use crate::error::BlockError;
+use crate::format::footer::FormatVersion;
 use crate::format::page_entry::PageEntry;
 
 /// The content of a page, without what the columns section has.
@@ -24,66 +26,93 @@ pub(super) struct PageFields {
 }
 
 impl PageFields {
-    /// Verifies a page, and reads its first `fields` fields. The streams have no offsets, so a field
-    /// can only be found by reading those before it.
+    /// Verifies a page, and reads the fields that are `wanted`, or all. The streams have no offsets, so a
+    /// field can only be found by passing those before it.
     pub(super) fn read(
         packed: &[u8],
         entry: &PageEntry,
         records: &BlockRecords,
-        fields: usize,
+        wanted: Option<&[u32]>,
     ) -> Result<PageFields, BlockError> {
         records.require_resources()?;
-        let shapes = &records.shapes;
         verify_checksum(PAGE, packed, entry.crc32c)?;
         let mut reader = SectionReader::new(PAGE, packed);
         let codes = read_stream_lengths(&mut reader)?;
         let text = read_stream_lengths(&mut reader)?;
         let mut zstd = Decompressor::default();
         let codes = zstd.decompress(PAGE, reader.take(codes.1)?, codes.0)?;
-        let text = zstd.decompress(PAGE, reader.take(text.1)?, text.0)?;
+        let common_text = &records.values.common_text;
+        let text = zstd.decompress_with(common_text, PAGE, reader.take(text.1)?, text.0)?;
         let plain = Bytes::copy_from_slice(reader.take(reader.remaining())?);
         let mut from = StreamReaders::new(PAGE, &codes, &text, &plain);
         let traces = read_traces(&mut from, entry)?;
-        let row_shapes = RowShapes::read(&mut from, entry.rows as usize, shapes)?;
-        let scopes = IntColumnReader::read(&mut from, entry.rows as usize)?;
-        let counts = row_shapes.values_before(row_shapes.len(), shapes);
-        // Every field takes at least one byte of its span.
-        let all = counts.iter().fold(0u64, |sum, count| sum.saturating_add(*count as u64));
-        if all > u64::from(entry.raw_length) {
-            return Err(from.codes.corrupt("it has more values than bytes"));
-        }
-        let mut columns = Vec::with_capacity(counts.len().min(fields));
-        for (count, field) in counts.into_iter().zip(shapes.fields()).take(fields) {
-            columns.push(match field.encoding.column_type() {
-                _ if count == 0 => FieldValues::Empty,
-                ColumnType::Empty => FieldValues::Empty,
-                ColumnType::Bytes => {
-                    let dictionary = records.values.field(columns.len());
-                    FieldValues::Bytes(StringColumnReader::read(&mut from, count, dictionary)?)
-                }
-                ColumnType::Ints => FieldValues::Ints(IntColumnReader::read(&mut from, count)?),
-            });
-        }
-        if columns.len() == shapes.fields().len() {
+        let mut is_wanted = vec![wanted.is_none(); records.shapes.fields().len()];
+        wanted.into_iter().flatten().for_each(|field| is_wanted[*field as usize] = true);
+        let fields = is_wanted.iter().rposition(|is| *is).map_or(0, |last| last + 1);
+        let (shapes, scopes, columns) = if entry.version >= FormatVersion::V4 {
+            let mut rows = TypedRows::read(&mut from, entry, records, &is_wanted)?;
+            let columns = (0..fields).map(|field| rows.read_field(&mut from, field, records));
+            let columns = columns.collect::<Result<_, _>>()?;
+            (rows.shapes, rows.scopes, columns)
+        } else {
+            read_untyped(&mut from, entry, records, fields)?
+        };
+        if fields == is_wanted.len() {
             from.codes.finish()?;
             from.text.finish()?;
             from.plain.finish()?;
         }
         let stream_bytes = codes.len() + text.len() + plain.len() + from.copied_bytes;
-        Ok(PageFields { traces, shapes: row_shapes, scopes, columns, stream_bytes })
+        Ok(PageFields { traces, shapes, scopes, columns, stream_bytes })
     }
+}
+
+/// Reads the shapes, the scopes and the first `fields` fields of a page of format 2 or 3.
+fn read_untyped(
+    from: &mut StreamReaders<'_>,
+    entry: &PageEntry,
+    records: &BlockRecords,
+    fields: usize,
+) -> Result<(RowShapes, IntColumnReader, Vec<FieldValues>), BlockError> {
+    let shapes = &records.shapes;
+    let row_shapes = RowShapes::read(from, entry.rows as usize, shapes)?;
+    let scopes = IntColumnReader::read(from, entry.rows as usize)?;
+    let counts = row_shapes.values_before(row_shapes.len(), shapes);
+    // Every field takes at least one byte of its span.
+    let all = counts.iter().fold(0u64, |sum, count| sum.saturating_add(*count as u64));
+    if all > u64::from(entry.raw_length) {
+        return Err(from.codes.corrupt("it has more values than bytes"));
+    }
+    let mut columns = Vec::with_capacity(fields);
+    for (count, field) in counts.into_iter().zip(shapes.fields()).take(fields) {
+        columns.push(match field.encoding.column_type() {
+            _ if count == 0 => FieldValues::Empty,
+            ColumnType::Empty => FieldValues::Empty,
+            ColumnType::Bytes => {
+                let dictionary = records.values.field(columns.len()).map(|it| &**it);
+                FieldValues::Bytes(StringColumnReader::read(from, count, dictionary)?)
+            }
+            ColumnType::Ints => FieldValues::Ints(IntColumnReader::read(from, count)?),
+        });
+    }
+    Ok((row_shapes, scopes, columns))
 }
 
 fn read_traces(
     from: &mut StreamReaders<'_>,
     entry: &PageEntry,
 ) -> Result<Vec<PageTraceRows>, BlockError> {
-    let base = from.codes.u64()?;
-    let count = from.codes.count(2)?;
+    let has_column = entry.version >= FormatVersion::V4;
+    let base = if has_column { 0 } else { from.codes.u64()? };
+    let count = from.codes.count(1)?;
+    let ids = from.plain.take(count.saturating_mul(size_of::<TraceId>()))?.as_chunks().0;
+    let starts = has_column.then(|| IntColumnReader::read(from, count)).transpose()?;
     let (mut traces, mut row) = (Vec::new(), entry.first_row);
-    for _ in 0..count {
-        let id = TraceId(from.plain.array()?);
-        let start = base.saturating_add(from.codes.short_varint()?);
+    for (at, id) in ids.iter().copied().map(TraceId).enumerate() {
+        let start = match &starts {
+            Some(starts) => starts.get(at).ok_or_else(missing_value_error)?.cast_unsigned(),
+            None => base.saturating_add(from.codes.short_varint()?),
+        };
         let end = row.checked_add(from.codes.varint_u32()?);
         let end = end.ok_or_else(|| from.codes.corrupt("it has too many rows"))?;
         traces.push(PageTraceRows { id, start, rows: row..end });

@@ -1,13 +1,17 @@
 //! Decodes the value columns of a page. See [`super::values`] for their encodings.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use clew_model::wire::unzigzag;
 
 use super::value_dictionary::FieldDictionary;
 use super::values::{
-    FORM_ALL, FORM_DISTINCT, FORM_FEW, FORM_HEX, FORM_ONE, FORM_PLANES, FORM_SHARED, ordinal_width,
+    FORM_ALL, FORM_DISTINCT, FORM_FEW, FORM_HEX, FORM_ONE, FORM_PLANES, FORM_SHARED, FORM_WIDTHS,
+    ordinal_width,
 };
 use crate::encoding::codec::{SectionReader, to_u32};
+use crate::encoding::varying_number::VaryingNumberReader;
 use crate::error::BlockError;
 
 const DIGITS: &[u8; 16] = b"0123456789abcdef";
@@ -86,13 +90,55 @@ pub(crate) struct StringColumnReader {
 enum StringEncoding {
     /// A dictionary: the end offsets of distinct values in `text` and, if there are several, the
     /// ordinal of each value.
-    Distinct { text: Bytes, ends: Vec<u32>, numbers: Option<BytePlanes> },
+    Distinct {
+        text: Bytes,
+        ends: Vec<u32>,
+        numbers: Option<BytePlanes>,
+    },
     /// Values of one length.
-    FixedLength { text: Bytes, length: usize },
+    FixedLength {
+        text: Bytes,
+        length: usize,
+    },
     /// Values with their end offsets.
-    All { text: Bytes, ends: Vec<u32> },
+    All {
+        text: Bytes,
+        ends: Vec<u32>,
+    },
     /// A pattern with zeros for the digits, and the digits of each value, two in a byte.
-    Hex { pattern: Bytes, digits: Bytes, packed: usize },
+    Hex {
+        pattern: Bytes,
+        digits: Bytes,
+        packed: usize,
+    },
+    Joined(JoinedStrings),
+}
+
+/// Values from the block's dictionary, which is not copied, and from the page. Its ordinals are those of
+/// all shared values, whether the page has them or not, and then those of the own ones.
+#[derive(Debug, Clone)]
+struct JoinedStrings {
+    shared: Arc<FieldDictionary>,
+    /// The own values, and where each ends.
+    text: Bytes,
+    ends: Vec<u32>,
+    /// One plus the ordinal of each value.
+    slots: Vec<u32>,
+}
+
+impl JoinedStrings {
+    #[inline]
+    fn ordinal_at(&self, at: usize) -> Option<usize> {
+        (*self.slots.get(at)? as usize).checked_sub(1)
+    }
+
+    #[inline]
+    fn value(&self, ordinal: usize) -> Option<&[u8]> {
+        match ordinal.checked_sub(self.shared.len()) {
+            Some(own) => value_between(&self.text, &self.ends, own),
+            None => self.shared.get(ordinal),
+        }
+    }
 }
 
 /// The value at index `at`, given the end offsets of all values.
@@ -141,9 +187,15 @@ impl StringColumnReader {
         StringCursor { column: self, value, digit_offsets }
     }
 
-    /// Visits each entry of the dictionary or, without one, each value.
+    /// Visits each value of the column, and only once if it has a dictionary.
     pub(super) fn visit_distinct(&self, mut visit: impl FnMut(&[u8])) {
         match self.distinct_count() {
+            Some(count) if matches!(self.encoding, StringEncoding::Joined(_)) => {
+                let mut is_new = vec![true; count];
+                let ordinals = (0..self.count).filter_map(|at| self.ordinal_at(at));
+                let new = ordinals.filter(|at| is_new.get_mut(*at).is_some_and(std::mem::take));
+                new.filter_map(|at| self.value_by_ordinal(at)).for_each(visit);
+            }
             Some(count) => (0..count).filter_map(|at| self.value_by_ordinal(at)).for_each(visit),
             None => {
                 let mut cursor = self.cursor();
@@ -156,6 +208,7 @@ impl StringColumnReader {
     pub(super) fn distinct_count(&self) -> Option<usize> {
         match &self.encoding {
             StringEncoding::Distinct { ends, .. } => Some(ends.len()),
+            StringEncoding::Joined(joined) => Some(joined.shared.len() + joined.ends.len()),
             _ => None,
         }
     }
@@ -166,6 +219,7 @@ impl StringColumnReader {
         match &self.encoding {
             StringEncoding::Distinct { numbers: Some(numbers), .. } => numbers.get(at),
             StringEncoding::Distinct { numbers: None, .. } => (at < self.count).then_some(0),
+            StringEncoding::Joined(joined) => joined.ordinal_at(at),
             _ => None,
         }
     }
@@ -175,6 +229,7 @@ impl StringColumnReader {
     pub(super) fn value_by_ordinal(&self, number: usize) -> Option<&[u8]> {
         match &self.encoding {
             StringEncoding::Distinct { text, ends, .. } => value_between(text, ends, number),
+            StringEncoding::Joined(joined) => joined.value(number),
             _ => None,
         }
     }
@@ -220,6 +275,7 @@ impl StringColumnReader {
                 (at < self.count).then(|| text.get(at * length..(at + 1) * length))?
             }
             StringEncoding::All { text, ends } => value_between(text, ends, at),
+            StringEncoding::Joined(joined) => joined.value(joined.ordinal_at(at)?),
             StringEncoding::Hex { .. } => None,
         }
     }
@@ -244,6 +300,32 @@ impl StringColumnReader {
             length == Some(value.len()) && self.append(*at as usize, &mut buffer) && buffer == value
         };
         all.filter(equals).collect()
+    }
+
+    /// The column of the values that `slots` name. See [`JoinedStrings`].
+    pub(super) fn join(
+        shared: Option<Arc<FieldDictionary>>,
+        own: Option<StringColumnReader>,
+        slots: Vec<u32>,
+    ) -> StringColumnReader {
+        let (text, ends) = match own {
+            Some(StringColumnReader { encoding: StringEncoding::All { text, ends }, .. }) => {
+                (text, ends)
+            }
+            own => {
+                let (mut text, mut ends) = (Vec::new(), Vec::new());
+                own.inspect(|own| {
+                    own.visit_distinct(|value| {
+                        text.extend_from_slice(value);
+                        ends.push(to_u32(text.len()));
+                    })
+                });
+                (text.into(), ends)
+            }
+        };
+        let count = slots.len();
+        let joined = JoinedStrings { shared: shared.unwrap_or_default(), text, ends, slots };
+        StringColumnReader { count, encoding: StringEncoding::Joined(joined) }
     }
 
     /// Reads a column of `count` values.
@@ -321,6 +403,9 @@ impl StringColumnReader {
             StringEncoding::Distinct { ends, .. } | StringEncoding::All { ends, .. } => {
                 ends.len() * 4
             }
+            StringEncoding::Joined(JoinedStrings { text, ends, slots, .. }) => {
+                text.len() + (ends.len() + slots.len()) * 4
+            }
             StringEncoding::FixedLength { .. } | StringEncoding::Hex { .. } => 0,
         }
     }
@@ -378,12 +463,23 @@ fn read_lengths(
 #[derive(Debug, Clone)]
 pub(crate) enum IntColumnReader {
     /// All the same.
-    One { value: i64, count: usize },
+    One {
+        value: i64,
+        count: usize,
+    },
     /// A dictionary, and the ordinal of each value.
-    Few { values: Vec<i64>, numbers: Bytes },
+    Few {
+        values: Vec<i64>,
+        numbers: Bytes,
+    },
     /// Offsets from the minimum as byte planes: the lower ones from `plain`, the highest from
     /// `codes`.
-    Planes { low: i64, lower: Bytes, highest: Bytes },
+    Planes {
+        low: i64,
+        lower: Bytes,
+        highest: Bytes,
+    },
+    All(Vec<i64>),
 }
 
 impl IntColumnReader {
@@ -392,7 +488,7 @@ impl IntColumnReader {
         match self {
             IntColumnReader::One { .. } => Some(1),
             IntColumnReader::Few { values, .. } => Some(values.len()),
-            IntColumnReader::Planes { .. } => None,
+            IntColumnReader::Planes { .. } | IntColumnReader::All(_) => None,
         }
     }
 
@@ -402,7 +498,7 @@ impl IntColumnReader {
         match self {
             IntColumnReader::One { value, .. } => Some(*value),
             IntColumnReader::Few { values, .. } => values.get(ordinal).copied(),
-            IntColumnReader::Planes { .. } => None,
+            IntColumnReader::Planes { .. } | IntColumnReader::All(_) => None,
         }
     }
 
@@ -414,7 +510,7 @@ impl IntColumnReader {
             IntColumnReader::Few { numbers, .. } => {
                 numbers.get(at).map(|number| usize::from(*number))
             }
-            IntColumnReader::Planes { .. } => None,
+            IntColumnReader::Planes { .. } | IntColumnReader::All(_) => None,
         }
     }
 
@@ -426,6 +522,7 @@ impl IntColumnReader {
             IntColumnReader::Few { values, numbers } => {
                 values.get(usize::from(*numbers.get(at)?)).copied()
             }
+            IntColumnReader::All(values) => values.get(at).copied(),
             IntColumnReader::Planes { low, lower, highest } => {
                 let count = highest.len();
                 let top = u64::from(*highest.get(at)?);
@@ -442,7 +539,7 @@ impl IntColumnReader {
     /// About how many bytes the column takes beside the page's streams.
     pub(crate) fn memory_bytes(&self) -> usize {
         match self {
-            IntColumnReader::Few { values, .. } => values.len() * 8,
+            IntColumnReader::Few { values, .. } | IntColumnReader::All(values) => values.len() * 8,
             IntColumnReader::One { .. } | IntColumnReader::Planes { .. } => 0,
         }
     }
@@ -467,6 +564,22 @@ impl IntColumnReader {
                 }
                 let numbers = from.codes.take(count)?;
                 Ok(IntColumnReader::Few { values, numbers: from.codes_bytes.slice_ref(numbers) })
+            }
+            FORM_WIDTHS => {
+                let (low, codes) = (unzigzag(from.codes.varint()?), from.codes.take(count)?);
+                let length = from.codes.varint_u32()? as usize;
+                let (mut bits, mut value) =
+                    (VaryingNumberReader::new(from.plain.take(length)?), low);
+                let values = Vec::from_iter(codes.iter().map(|code| {
+                    if let Some(code) = code.checked_sub(1) {
+                        value = low.wrapping_add_unsigned(bits.read(code.into()));
+                    }
+                    value
+                }));
+                match bits.is_at_end() {
+                    true => Ok(IntColumnReader::All(values)),
+                    false => Err(from.codes.corrupt("its numbers do not fit their bits")),
+                }
             }
             FORM_PLANES => {
                 let low = i64::from_le_bytes(from.codes.array()?);

@@ -1,5 +1,8 @@
 //! The shape of each row of a page, which says to which rows the values of a field belong.
 
+use hashbrown::HashMap;
+
+use super::PAGE;
 use super::read_values::{IntColumnReader, StreamReaders};
 use super::shapes::SpanShapes;
 use crate::error::BlockError;
@@ -13,7 +16,21 @@ pub(super) struct RowShapes {
 }
 
 impl RowShapes {
-    /// Reads the shapes of so many rows.
+    /// From the ordinal of each row's shape.
+    pub(super) fn from_ordinals(rows: impl Iterator<Item = u32>) -> Result<RowShapes, BlockError> {
+        let (mut used, mut known) = (Vec::new(), HashMap::new());
+        let index = |shape| {
+            u16::try_from(*known.entry(shape).or_insert_with(|| {
+                used.push(shape);
+                used.len() - 1
+            }))
+        };
+        let indexes = rows.map(index).collect::<Result<_, _>>();
+        let indexes = indexes.map_err(|_| BlockError::corrupt(PAGE, "it has too many shapes"))?;
+        Ok(RowShapes { indexes, used })
+    }
+
+    /// Reads the shapes of so many rows, before format 4.
     pub(super) fn read(
         from: &mut StreamReaders<'_>,
         rows: usize,

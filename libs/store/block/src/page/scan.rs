@@ -153,9 +153,8 @@ impl PageScanner {
     pub fn scan(&self, page: &PageEntry, packed: &[u8]) -> Result<Vec<LookupResult>, BlockError> {
         let shapes = &self.records.shapes;
         let scans = self.scans.iter().filter(|scan| scan.has_candidates_in(page));
-        let last = scans.filter_map(|scan| scan.fields.last()).max();
-        let count = last.map_or(0, |last| *last as usize + 1);
-        let fields = PageFields::read(packed, page, &self.records, count)?;
+        let wanted = Vec::from_iter(scans.flat_map(|scan| &scan.fields).copied());
+        let fields = PageFields::read(packed, page, &self.records, Some(&wanted))?;
         Ok(self.scans.iter().map(|scan| scan.matching_rows(page, &fields, shapes)).collect())
     }
 }

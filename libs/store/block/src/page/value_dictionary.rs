@@ -1,31 +1,41 @@
-//! The value dictionary of a block: the strings that its pages keep repeating, by field. With many
+//! The value dictionary of a block: the values that its traces keep repeating, by field. With many
 //! services, a page has most names, routes and statements only once, so they do not compress there.
 //!
 //! Stored form: the number of fields; for each, the number of its values and their lengths (varints),
-//! and then their bytes.
+//! and then their bytes. A number has 8 bytes. From format 4 on, the [types](super::types) follow, and
+//! then the *common text* (bytes), which is the zstd dictionary for the text of the pages.
+
+use std::sync::Arc;
 
 use clew_model::wire::put_varint;
-use hashbrown::HashTable;
+use hashbrown::{HashMap, HashTable};
 
 use super::read_values::value_between;
+use super::types::SpanTypes;
 use crate::encoding::codec::{SectionReader, to_u32};
 use crate::encoding::hash::hash64;
 use crate::error::BlockError;
+use crate::format::footer::FormatVersion;
 
 /// Reading any page takes the whole dictionary, so it has to stay small.
 const BYTES_MAX: usize = 1 << 20;
 
-/// A reference to a shorter value saves nothing, and longer ones would crowd out many others.
-const VALUE_BYTES: std::ops::RangeInclusive<usize> = 4..=16 << 10;
+/// Longer values would crowd out many others.
+const VALUE_BYTES_MAX: usize = 16 << 10;
 
-/// A value is added once this many earlier pages had it.
-const PAGES_MIN: u8 = 2;
+/// A value is *common*, and is added, once this many traces have had it.
+const TRACES_MIN: u8 = 3;
 
-/// The strings that the pages of a block share.
+/// At this many counted values, the rare ones are forgotten.
+const CANDIDATES_MAX: usize = 100_000;
+
+/// What the pages of a block share.
 #[derive(Debug, Default)]
 pub struct ValueDictionary {
-    /// By the ordinal of the field.
-    fields: Vec<FieldDictionary>,
+    /// By the ordinal of the field. Decoded pages share them.
+    fields: Vec<Arc<FieldDictionary>>,
+    pub(super) types: SpanTypes,
+    pub(super) common_text: Vec<u8>,
 }
 
 #[derive(Debug, Default)]
@@ -35,37 +45,73 @@ pub(super) struct FieldDictionary {
 }
 
 impl FieldDictionary {
+    pub(super) const fn len(&self) -> usize {
+        self.ends.len()
+    }
+
     #[inline]
     pub(super) fn get(&self, ordinal: usize) -> Option<&[u8]> {
         value_between(&self.text, &self.ends, ordinal)
     }
 }
 
+/// Reads a list of strings: their bytes, and where each ends.
+pub(super) fn read_strings(
+    reader: &mut SectionReader<'_>,
+) -> Result<(Vec<u8>, Vec<u32>), BlockError> {
+    let (mut ends, mut end) = (vec![0; reader.count(1)?], 0u32);
+    for each in &mut ends {
+        end = end.saturating_add(reader.varint_u32()?);
+        *each = end;
+    }
+    Ok((reader.take(end as usize)?.to_vec(), ends))
+}
+
+pub(super) fn put_strings(out: &mut Vec<u8>, text: &[u8], ends: &[u32]) {
+    put_varint(out, ends.len() as u64);
+    let mut start = 0;
+    ends.iter()
+        .for_each(|end| put_varint(out, u64::from(end - std::mem::replace(&mut start, *end))));
+    out.extend_from_slice(text);
+}
+
 impl ValueDictionary {
-    pub(crate) fn read(reader: &mut SectionReader<'_>) -> Result<ValueDictionary, BlockError> {
-        let mut fields = Vec::new();
-        for _ in 0..reader.count(1)? {
-            let (mut ends, mut end) = (vec![0; reader.count(1)?], 0u32);
-            for each in &mut ends {
-                end = end.saturating_add(reader.varint_u32()?);
-                *each = end;
+    pub(crate) fn read(
+        reader: &mut SectionReader<'_>,
+        version: FormatVersion,
+    ) -> Result<ValueDictionary, BlockError> {
+        let mut dictionary = ValueDictionary::default();
+        if version >= FormatVersion::V3 {
+            for _ in 0..reader.count(1)? {
+                let (text, ends) = read_strings(reader)?;
+                dictionary.fields.push(Arc::new(FieldDictionary { text, ends }));
             }
-            fields.push(FieldDictionary { text: reader.take(end as usize)?.to_vec(), ends });
         }
-        Ok(ValueDictionary { fields })
+        if version >= FormatVersion::V4 {
+            dictionary.types = SpanTypes::read(reader)?;
+            dictionary.common_text = reader.bytes()?.to_vec();
+        }
+        Ok(dictionary)
     }
 
-    pub(super) fn field(&self, field: usize) -> Option<&FieldDictionary> {
+    pub(super) fn field(&self, field: usize) -> Option<&Arc<FieldDictionary>> {
         self.fields.get(field)
     }
 
     /// The approximate memory use in bytes.
     pub fn memory_bytes(&self) -> usize {
-        let bytes = |field: &FieldDictionary| {
-            size_of_val(field) + field.text.len() + size_of_val(&*field.ends)
+        let bytes = |field: &Arc<FieldDictionary>| {
+            size_of::<FieldDictionary>() + field.text.len() + size_of_val(&*field.ends)
         };
-        self.fields.iter().map(bytes).sum()
+        self.fields.iter().map(bytes).sum::<usize>()
+            + self.types.memory_bytes()
+            + self.common_text.len()
     }
+}
+
+/// The seed is fixed, because collisions among candidates affect the bytes of the block.
+pub(super) fn value_hash(field: u32, value: &[u8]) -> u64 {
+    hash64(field.into(), value)
 }
 
 /// Builds the dictionary while pages are written, so a page only refers to what is known by then.
@@ -75,19 +121,38 @@ pub(super) struct ValueDictionaryWriter {
     bytes: usize,
     /// The hash, field and ordinal of each value.
     index: HashTable<(u64, u32, u32)>,
-    /// A lossy count of the pages with each other value: a fingerprint and a count for each 16-bit
-    /// hash. Unique values thus take no memory, and rare ones are forgotten.
-    candidates: Vec<[u8; 2]>,
+    /// The number of traces with each value, by half of its hash.
+    candidates: HashMap<u32, u8>,
+}
+
+const fn candidate_key(hash: u64) -> u32 {
+    (hash >> 32) as u32
 }
 
 impl ValueDictionaryWriter {
-    /// Records that one more page has a value. Returns its ordinal if it is in the dictionary now.
-    pub(super) fn record(&mut self, field: u32, value: &[u8]) -> Option<u32> {
-        if !VALUE_BYTES.contains(&value.len()) {
-            return None;
+    /// Records that more traces have the value with this [hash](value_hash).
+    pub(super) fn count(&mut self, hash: u64, traces: u8) {
+        if self.candidates.len() >= CANDIDATES_MAX {
+            self.candidates.retain(|_, traces| *traces > 1);
+            if self.candidates.len() >= CANDIDATES_MAX / 2 {
+                self.candidates.clear();
+            }
         }
-        // The seed is fixed, because collisions of candidates affect the bytes of the block.
-        let hash = hash64(field.into(), value);
+        let count = self.candidates.entry(candidate_key(hash)).or_default();
+        *count = count.saturating_add(traces);
+    }
+
+    /// Whether any value of a field has been added.
+    pub(super) fn has_field(&self, field: u32) -> bool {
+        self.fields.get(field as usize).is_some_and(|field| field.len() > 0)
+    }
+
+    pub(super) fn is_common(&self, hash: u64) -> bool {
+        self.candidates.get(&candidate_key(hash)).is_some_and(|traces| *traces >= TRACES_MIN)
+    }
+
+    /// The ordinal of a value. It is added if it is common and there is room.
+    pub(super) fn share(&mut self, field: u32, hash: u64, value: &[u8]) -> Option<u32> {
         let known = self.index.find(hash, |&(other, owner, ordinal)| {
             (other, owner) == (hash, field)
                 && self.fields[field as usize].get(ordinal as usize) == Some(value)
@@ -95,7 +160,8 @@ impl ValueDictionaryWriter {
         if let Some((.., ordinal)) = known {
             return Some(*ordinal);
         }
-        if self.bytes + value.len() > BYTES_MAX || self.count_candidate(hash) <= PAGES_MIN {
+        let has_room = value.len() <= VALUE_BYTES_MAX && self.bytes + value.len() <= BYTES_MAX;
+        if !has_room || !self.is_common(hash) {
             return None;
         }
         if self.fields.len() <= field as usize {
@@ -110,26 +176,10 @@ impl ValueDictionaryWriter {
         Some(ordinal)
     }
 
-    fn count_candidate(&mut self, hash: u64) -> u8 {
-        self.candidates.resize(1 << u16::BITS, [0; 2]);
-        let [low, high, fingerprint, ..] = hash.to_le_bytes();
-        let [known, pages] = &mut self.candidates[usize::from(u16::from_le_bytes([low, high]))];
-        *pages = if *known == fingerprint { pages.saturating_add(1) } else { 1 };
-        *known = fingerprint;
-        *pages
-    }
-
     pub(super) fn finish(self) -> Vec<u8> {
         let mut out = Vec::new();
         put_varint(&mut out, self.fields.len() as u64);
-        for FieldDictionary { text, ends } in self.fields {
-            put_varint(&mut out, ends.len() as u64);
-            let mut start = 0;
-            for end in ends {
-                put_varint(&mut out, u64::from(end - std::mem::replace(&mut start, end)));
-            }
-            out.extend(text);
-        }
+        self.fields.iter().for_each(|field| put_strings(&mut out, &field.text, &field.ends));
         out
     }
 }
@@ -138,13 +188,20 @@ impl ValueDictionaryWriter {
 mod tests {
     use super::*;
 
+    fn record(writer: &mut ValueDictionaryWriter, field: u32, value: &[u8]) -> Option<u32> {
+        let hash = value_hash(field, value);
+        writer.count(hash, 1);
+        writer.share(field, hash, value)
+    }
+
     #[test]
-    fn a_field_shares_a_value_from_its_third_page_on() {
+    fn a_field_shares_a_value_from_its_third_trace_on() {
         let mut writer = ValueDictionaryWriter::default();
-        let ordinals = [1, 1, 0, 1, 1].map(|field| writer.record(field, b"GET /cart"));
+        let ordinals = [1, 1, 0, 1, 1].map(|field| record(&mut writer, field, b"GET /cart"));
         assert_eq!(ordinals, [None, None, None, Some(0), Some(0)]);
         let stored = writer.finish();
-        let read = ValueDictionary::read(&mut SectionReader::new("test", &stored)).unwrap();
+        let mut reader = SectionReader::new("test", &stored);
+        let read = ValueDictionary::read(&mut reader, FormatVersion::V3).unwrap();
         assert_eq!(read.field(0).unwrap().get(0), None);
         assert_eq!(read.field(1).unwrap().get(0), Some(&b"GET /cart"[..]));
     }
@@ -152,8 +209,17 @@ mod tests {
     #[test]
     fn a_full_dictionary_keeps_its_values_and_takes_no_more() {
         let mut writer = ValueDictionaryWriter::default();
-        let mut add = |byte| [(); 3].map(|()| writer.record(0, &[byte; BYTES_MAX / 128]))[2];
+        let mut add = |byte| [(); 3].map(|()| record(&mut writer, 0, &[byte; BYTES_MAX / 128]))[2];
         assert!((0..=255).filter_map(&mut add).eq(0..128));
         assert_eq!(add(7), Some(7));
+    }
+
+    #[test]
+    fn unique_values_are_forgotten_before_repeated_ones() {
+        let mut writer = ValueDictionaryWriter::default();
+        writer.count(value_hash(0, b"twice"), 2);
+        (0..3 * CANDIDATES_MAX).for_each(|it| writer.count(value_hash(0, &it.to_le_bytes()), 1));
+        assert!(writer.candidates.len() <= CANDIDATES_MAX);
+        assert_eq!(record(&mut writer, 0, b"twice"), Some(0));
     }
 }

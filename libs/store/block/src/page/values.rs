@@ -3,7 +3,7 @@
 //! numbers, skewed), `text` (characters), and `plain` (bytes that look random and are not
 //! compressed).
 //!
-//! Byte strings begin with a form byte in `codes`:
+//! Byte strings begin with a form byte in `codes`. Format 4 only has the forms 1 and 2.
 //! - 0, few distinct values: their number (varint), each one's length (varint) in `codes` and bytes
 //!   in `text`, the most frequent first; then per value its number, unless there is only one.
 //! - 1, mostly distinct: 1 plus the common length (varint) or 0 and each length; bytes in `text`.
@@ -18,7 +18,9 @@
 //!   frequent first; then per value its number (one byte).
 //! - 2, others: the smallest (8 bytes), the width w in bytes (1), then the offsets from the
 //!   smallest in w planes, the lowest byte of all values first; the highest plane in `codes`, the
-//!   rest in `plain`.
+//!   rest in `plain`. Only before format 4.
+//! - 3, others: the smallest (zigzag varint); per value 0 if it equals the one before, or else one plus
+//!   the code of its offset as a [`VaryingNumber`]; the length of their bits (varint), which are in `plain`.
 //!
 //! Numbers of values are one byte each up to 256 distinct ones, else two or four planes.
 
@@ -26,7 +28,9 @@ use std::hint::select_unpredictable;
 
 use clew_model::wire::{put_varint, zigzag};
 
+use crate::encoding::bitpacking::put_varying_bits;
 use crate::encoding::codec::to_u32;
+use crate::encoding::varying_number::VaryingNumber;
 
 /// The streams of a page.
 #[derive(Debug, Default)]
@@ -51,153 +55,66 @@ pub(crate) const FORM_SHARED: u8 = 3;
 pub(crate) const FORM_ONE: u8 = 0;
 pub(crate) const FORM_FEW: u8 = 1;
 pub(crate) const FORM_PLANES: u8 = 2;
+pub(crate) const FORM_WIDTHS: u8 = 3;
 
-/// Numbering mostly distinct values pays only if the value dictionary has this many bytes per value.
-const SHARED_BYTES_MIN: usize = 4;
-
-/// A column of byte strings, as a dictionary and the ordinal of each value.
-#[derive(Debug, Default)]
-pub(crate) struct StringColumnWriter {
-    /// Where the distinct values lie in the page's buffer.
-    pub(crate) distinct: Vec<(u32, u32)>,
-    pub(crate) numbers: Vec<u32>,
+/// Writes strings that hardly repeat.
+pub(super) fn write_own_strings(values: &[&[u8]], out: &mut PageStreams) {
+    match hex_pattern(values) {
+        _ if values.is_empty() => {}
+        Some(pattern) => write_hex(values, &pattern, out),
+        None => write_all(values, out),
+    }
 }
 
-impl StringColumnWriter {
-    pub(crate) fn clear(&mut self) {
-        self.distinct.clear();
-        self.numbers.clear();
+pub(super) fn write_all(values: &[&[u8]], out: &mut PageStreams) {
+    out.codes.push(FORM_ALL);
+    let first = values.first().map_or(0, |value| value.len());
+    if values.iter().all(|value| value.len() == first) {
+        put_varint(&mut out.codes, first as u64 + 1);
+    } else {
+        out.codes.push(0);
+        values.iter().for_each(|value| put_varint(&mut out.codes, value.len() as u64));
     }
+    values.iter().for_each(|value| out.text.extend_from_slice(value));
+}
 
-    /// Writes the column. `bytes` is the page's buffer, and `share` gives the ordinal of a value in
-    /// the value dictionary.
-    pub(crate) fn write(
-        &self,
-        bytes: &[u8],
-        mut share: impl FnMut(&[u8]) -> Option<u32>,
-        out: &mut PageStreams,
-    ) {
-        let few = self.distinct.len() * 5 <= self.numbers.len() * 3 || self.distinct.len() < 4;
-        if !few && let Some(pattern) = self.hex_pattern(bytes) {
-            return self.write_hex(bytes, &pattern, out);
+/// The bytes that all values have in common, zero where they differ, if they differ in lower case
+/// hexadecimal digits only, and these are at least half of their bytes.
+pub(super) fn hex_pattern(values: &[&[u8]]) -> Option<Vec<u8>> {
+    let (first, others) = values.split_first()?;
+    let (mut pattern, mut fits) = (first.to_vec(), !first.contains(&0));
+    let is_digit = |byte: u8| byte.is_ascii_digit() | (b'a'..=b'f').contains(&byte);
+    for value in others {
+        // Random digits would make every branch unpredictable.
+        for (kept, &byte) in pattern.iter_mut().zip(*value) {
+            let is_same = *kept == byte;
+            fits &= (byte != 0) & (is_same | (is_digit(byte) & ((*kept == 0) | is_digit(*kept))));
+            *kept = select_unpredictable(is_same, byte, 0);
         }
-        let (mut own, _) = sort_by_frequency(self.distinct.len(), &self.numbers);
-        let (mut shared, mut shared_bytes) = (Vec::new(), 0);
-        own.retain(|number| {
-            let value = self.value(bytes, *number);
-            let Some(ordinal) = share(value) else { return true };
-            shared.push((ordinal, *number));
-            shared_bytes += value.len();
-            false
-        });
-        if few || shared_bytes >= SHARED_BYTES_MIN * self.numbers.len() {
-            shared.sort_unstable();
-            self.write_distinct(bytes, &shared, &own, out);
-        } else {
-            self.write_all(bytes, out);
+        if !fits || value.len() != pattern.len() {
+            return None;
         }
     }
+    let digits = pattern.iter().filter(|byte| **byte == 0).count();
+    (fits && digits > 0 && digits * 2 >= pattern.len()).then_some(pattern)
+}
 
-    #[inline]
-    pub(super) fn value<'b>(&self, bytes: &'b [u8], number: u32) -> &'b [u8] {
-        let (start, length) = self.distinct[number as usize];
-        &bytes[start as usize..][..length as usize]
-    }
-
-    /// `shared` has the ordinals and numbers of the values in the value dictionary, and `own` the
-    /// numbers of the others.
-    fn write_distinct(
-        &self,
-        bytes: &[u8],
-        shared: &[(u32, u32)],
-        own: &[u32],
-        out: &mut PageStreams,
-    ) {
-        if shared.is_empty() {
-            out.codes.push(FORM_DISTINCT);
-        } else {
-            out.codes.push(FORM_SHARED);
-            put_varint(&mut out.codes, shared.len() as u64);
-            let mut next = 0;
-            for (ordinal, _) in shared {
-                put_varint(&mut out.codes, u64::from(ordinal - next));
-                next = ordinal + 1;
-            }
-        }
-        put_varint(&mut out.codes, own.len() as u64);
-        for number in own {
-            let value = self.value(bytes, *number);
-            put_varint(&mut out.codes, value.len() as u64);
-            out.text.extend_from_slice(value);
-        }
-        if self.distinct.len() > 1 {
-            let mut ranks = vec![0; self.distinct.len()];
-            for (rank, number) in (0..).zip(shared.iter().map(|(_, number)| number).chain(own)) {
-                ranks[*number as usize] = rank;
-            }
-            put_numbers(ranks.len(), self.numbers.iter().map(|at| ranks[*at as usize]), out);
-        }
-    }
-
-    fn write_all(&self, bytes: &[u8], out: &mut PageStreams) {
-        out.codes.push(FORM_ALL);
-        let length = |number: &u32| self.distinct[*number as usize].1;
-        let first = self.numbers.first().map_or(0, length);
-        if self.numbers.iter().all(|number| length(number) == first) {
-            put_varint(&mut out.codes, u64::from(first) + 1);
-        } else {
-            out.codes.push(0);
-            for number in &self.numbers {
-                put_varint(&mut out.codes, u64::from(length(number)));
-            }
-        }
-        for number in &self.numbers {
-            out.text.extend_from_slice(self.value(bytes, *number));
-        }
-    }
-
-    /// The bytes that all values have in common, zero where they differ, if they differ in lower
-    /// case hexadecimal digits only, of which some are letters.
-    fn hex_pattern(&self, bytes: &[u8]) -> Option<Vec<u8>> {
-        let mut pattern = self.value(bytes, 0).to_vec();
-        let (mut letters, mut fits) = (false, true);
-        let is_digit = |byte: u8| byte.is_ascii_digit() | (b'a'..=b'f').contains(&byte);
-        for number in 1..to_u32(self.distinct.len()) {
-            let value = self.value(bytes, number);
-            // Random digits would make every branch unpredictable.
-            for (kept, &byte) in pattern.iter_mut().zip(value) {
-                let is_same = *kept == byte;
-                letters |= byte.is_ascii_lowercase();
-                fits &=
-                    (byte != 0) & (is_same | (is_digit(byte) & ((*kept == 0) | is_digit(*kept))));
-                *kept = select_unpredictable(is_same, byte, 0);
-            }
-            if !fits || value.len() != pattern.len() {
-                return None;
-            }
-        }
-        let digits = pattern.iter().filter(|byte| **byte == 0).count();
-        (letters && digits * 2 >= pattern.len()).then_some(pattern)
-    }
-
-    fn write_hex(&self, bytes: &[u8], pattern: &[u8], out: &mut PageStreams) {
-        out.codes.push(FORM_HEX);
-        put_varint(&mut out.codes, pattern.len() as u64);
-        out.text.extend_from_slice(pattern);
-        let positions = Vec::from_iter((0..pattern.len()).filter(|at| pattern[*at] == 0));
-        let (pairs, odd) = positions.as_chunks();
-        for number in &self.numbers {
-            let value = self.value(bytes, *number);
-            // Only letters have bit 6, and the low bits of `a` are 1.
-            let digit = |at: &usize| (value[*at] & 0xf) + 9 * (value[*at] >> 6);
-            out.plain.extend(pairs.iter().map(|[high, low]| digit(high) << 4 | digit(low)));
-            out.plain.extend(odd.iter().map(|high| digit(high) << 4));
-        }
+pub(super) fn write_hex(values: &[&[u8]], pattern: &[u8], out: &mut PageStreams) {
+    out.codes.push(FORM_HEX);
+    put_varint(&mut out.codes, pattern.len() as u64);
+    out.text.extend_from_slice(pattern);
+    let positions = Vec::from_iter((0..pattern.len()).filter(|at| pattern[*at] == 0));
+    let (pairs, odd) = positions.as_chunks();
+    for value in values {
+        // Only letters have bit 6, and the low bits of `a` are 1.
+        let digit = |at: &usize| (value[*at] & 0xf) + 9 * (value[*at] >> 6);
+        out.plain.extend(pairs.iter().map(|[high, low]| digit(high) << 4 | digit(low)));
+        out.plain.extend(odd.iter().map(|high| digit(high) << 4));
     }
 }
 
 /// The ordinals sorted by descending frequency, and the rank of each ordinal in that order.
-fn sort_by_frequency(distinct: usize, numbers: &[u32]) -> (Vec<u32>, Vec<u32>) {
+pub(super) fn sort_by_frequency(distinct: usize, numbers: &[u32]) -> (Vec<u32>, Vec<u32>) {
     let mut counts = vec![0u32; distinct];
     for number in numbers {
         counts[*number as usize] += 1;
@@ -220,15 +137,9 @@ pub(crate) const fn ordinal_width(distinct: usize) -> usize {
     }
 }
 
-fn put_numbers(distinct: usize, numbers: impl Iterator<Item = u32> + Clone, out: &mut PageStreams) {
-    for plane in 0..ordinal_width(distinct) {
-        out.codes.extend(numbers.clone().map(|number| number.to_le_bytes()[plane]));
-    }
-}
-
 /// A small hash table that assigns ordinals to distinct integers. It is cheaper than sorting, and
 /// too small for collisions to be expensive.
-struct SmallDictionary {
+pub(super) struct SmallDictionary {
     /// One plus an index into `distinct`, or 0 for an empty slot.
     slots: [u16; SmallDictionary::SLOTS],
     distinct: Vec<i64>,
@@ -239,10 +150,10 @@ impl SmallDictionary {
     const DISTINCT_MAX: usize = 256;
 
     /// The distinct values in ascending order and each value's number among them; `None` if there
-    /// are more than 256, or more than half as many as there are values.
-    fn assign_ordinals(values: &[i64]) -> Option<(Vec<i64>, Vec<u32>)> {
+    /// are more than 256, or more than `most`.
+    pub(super) fn assign_ordinals(values: &[i64], most: usize) -> Option<(Vec<i64>, Vec<u32>)> {
         let mut few = SmallDictionary { slots: [0; SmallDictionary::SLOTS], distinct: Vec::new() };
-        let most = SmallDictionary::DISTINCT_MAX.min(values.len() / 2);
+        let most = SmallDictionary::DISTINCT_MAX.min(most);
         let mut numbers: Vec<u32> = Vec::with_capacity(values.len());
         let mut before = None;
         for value in values {
@@ -288,15 +199,15 @@ impl SmallDictionary {
     }
 }
 
-/// Writes a column of numbers.
-pub(crate) fn write_ints(values: &[i64], out: &mut PageStreams) {
-    let (Some(&low), Some(&high)) = (values.iter().min(), values.iter().max()) else { return };
-    if low == high {
+/// Writes a column of numbers if it has few distinct ones, and returns whether it has.
+pub(super) fn write_repeated_ints(values: &[i64], out: &mut PageStreams) -> bool {
+    let Some(first) = values.first() else { return true };
+    if values.iter().all(|value| value == first) {
         out.codes.push(FORM_ONE);
-        put_varint(&mut out.codes, zigzag(low));
-        return;
+        put_varint(&mut out.codes, zigzag(*first));
+        return true;
     }
-    if let Some((distinct, numbers)) = SmallDictionary::assign_ordinals(values) {
+    if let Some((distinct, numbers)) = SmallDictionary::assign_ordinals(values, values.len() / 2) {
         let (order, ranks) = sort_by_frequency(distinct.len(), &numbers);
         out.codes.push(FORM_FEW);
         out.codes.push((distinct.len() - 1).to_le_bytes()[0]);
@@ -305,15 +216,30 @@ pub(crate) fn write_ints(values: &[i64], out: &mut PageStreams) {
         }
         let ranks = numbers.iter().map(|number| ranks[*number as usize]);
         out.codes.extend(ranks.map(|rank| rank.to_le_bytes()[0]));
+        return true;
+    }
+    false
+}
+
+/// Writes a column of numbers.
+pub(super) fn write_varying_ints(values: &[i64], out: &mut PageStreams) {
+    if write_repeated_ints(values, out) {
         return;
     }
-    let above = |value: i64| value.wrapping_sub(low).cast_unsigned();
-    let width = (64 - above(high).leading_zeros()).div_ceil(8) as usize;
-    out.codes.push(FORM_PLANES);
-    out.codes.extend_from_slice(&low.to_le_bytes());
-    out.codes.push(width.to_le_bytes()[0]);
-    for plane in 0..width {
-        let into = if plane + 1 == width { &mut out.codes } else { &mut out.plain };
-        into.extend(values.iter().map(|value| above(*value).to_le_bytes()[plane]));
-    }
+    let low = values.iter().copied().min().unwrap_or(0);
+    out.codes.push(FORM_WIDTHS);
+    put_varint(&mut out.codes, zigzag(low));
+    let (mut before, mut bits) = (None, Vec::with_capacity(values.len() * 4));
+    let offsets = values.iter().map(|value| {
+        if before.replace(*value) == Some(*value) {
+            out.codes.push(0);
+            return (0, 0);
+        }
+        let number = VaryingNumber::new(value.wrapping_sub(low).cast_unsigned());
+        out.codes.push(1 + number.code);
+        number.bits
+    });
+    put_varying_bits(&mut bits, offsets);
+    put_varint(&mut out.codes, bits.len() as u64);
+    out.plain.append(&mut bits);
 }

@@ -1,23 +1,28 @@
 //! Shreds the spans of a block into columns, page by page.
 
+mod constant_fields;
 mod interned;
+mod open_page;
+mod packed;
+mod slots;
+mod typed;
+mod v3;
 
 use clew_model::TraceId;
-use clew_model::wire::put_varint;
-use hashbrown::HashTable;
 
 use self::interned::ShapeMapping;
+use self::open_page::{FieldColumnBuffer, OpenPage, PageRow};
+use self::packed::PackedPages;
+use self::typed::TypedEncoder;
+use self::v3::V3Encoder;
 use super::PageSections;
 use super::assemble::PageTraceRows;
 use super::interned::StoredSpan;
-use super::shapes::{ColumnType, ShapeField, SpanShapes, SpanShapesBuilder};
+use super::shapes::SpanShapesBuilder;
 use super::shred::{ColumnarFields, ShreddedSpan, ShreddedValue};
 use super::value_dictionary::ValueDictionaryWriter;
-use super::values::{PageStreams, StringColumnWriter, write_ints};
 use crate::columns::{ColumnRow, ColumnsWriter, ParentLocation};
 use crate::encoding::codec::{DECOMPRESSED_BYTES_MAX, to_u32};
-use crate::encoding::compare::bytes_equal;
-use crate::encoding::hash::table_hash;
 use crate::error::BlockError;
 use crate::format::footer::FormatVersion;
 use crate::format::page_entry::PageEntry;
@@ -51,42 +56,24 @@ pub(crate) struct PageTrace {
     pub(crate) first_row: u32,
 }
 
-/// The values of one field in the current page.
-#[derive(Debug)]
-enum FieldColumnBuffer {
-    Empty,
-    Bytes(StringColumnWriter),
-    Ints(Vec<i64>),
-}
-
-/// The current page.
-#[derive(Debug, Default)]
-struct OpenPage {
-    /// First trace, row and trace ordinal; none while the page is empty.
-    first: Option<(TraceId, u32, u32)>,
-    raw_length: usize,
-    parts: Vec<PageTraceRows>,
-    /// Each row's shape and scope.
-    shapes: Vec<u32>,
-    scopes: Vec<i64>,
-    /// By field ordinal.
-    columns: Vec<FieldColumnBuffer>,
-    /// The bytes of distinct values, and where to find them.
-    bytes: Vec<u8>,
-    index: HashTable<(u64, u32, u32)>,
+/// Encodes full pages.
+enum PageEncoder {
+    V3(V3Encoder),
+    V4(Box<TypedEncoder>),
 }
 
 pub(crate) struct PagesWriter {
-    compressor: zstd::bulk::Compressor<'static>,
+    version: FormatVersion,
     target: usize,
     seed: u64,
     shapes: SpanShapesBuilder,
     dictionary: ValueDictionaryWriter,
     open: OpenPage,
     fixed: ColumnsWriter,
-    streams: PageStreams,
-    pages: Vec<u8>,
+    encoder: PageEncoder,
+    pages: PackedPages,
     columns: Vec<u8>,
+    /// They get the places and checksums of their pages at the end, because the encoder holds some back.
     entries: Vec<PageEntry>,
     /// For each term, the last page that had its value, and the value's ordinal in that page's
     /// dictionary.
@@ -97,17 +84,20 @@ pub(crate) struct PagesWriter {
 
 impl PagesWriter {
     pub(crate) fn new(options: &BlockOptions, seed: u64) -> Result<PagesWriter, BlockError> {
+        let version = options.version();
         Ok(PagesWriter {
-            compressor: zstd::bulk::Compressor::new(options.page_level)
-                .map_err(BlockError::engine("starting a compressor"))?,
+            version,
             target: options.page_bytes.clamp(1, PAGE_BYTES_MAX),
             seed,
             shapes: SpanShapesBuilder::new(seed),
             dictionary: ValueDictionaryWriter::default(),
             open: OpenPage::default(),
-            fixed: ColumnsWriter::new(options.span_sizes),
-            streams: PageStreams::default(),
-            pages: Vec::new(),
+            fixed: ColumnsWriter::new(version, options.span_sizes),
+            encoder: match options.span_types {
+                true => PageEncoder::V4(Box::new(TypedEncoder::new(seed))),
+                false => PageEncoder::V3(V3Encoder::default()),
+            },
+            pages: PackedPages::new(options.page_level)?,
             columns: Vec::new(),
             entries: Vec::new(),
             term_numbers: Vec::new(),
@@ -145,8 +135,8 @@ impl PagesWriter {
 
     /// Adds a row to the current trace. The values of its shape's fields are put separately.
     pub(super) fn add_row(&mut self, row: u32, shape: u32, scope: u32, columns: &ColumnRow) {
-        self.open.shapes.push(shape);
-        self.open.scopes.push(i64::from(scope));
+        let kind_and_status = [columns.kind, columns.status];
+        self.open.rows.push(PageRow { shape, scope, kind_and_status });
         self.fixed.push(row, columns);
     }
 
@@ -161,12 +151,7 @@ impl PagesWriter {
     /// Puts a byte string of the current row, and returns its number in the column.
     #[inline]
     pub(super) fn put_bytes(&mut self, field: u32, value: &[u8]) -> u32 {
-        self.open.column(self.shapes.shapes(), field);
-        let OpenPage { columns, index, bytes, .. } = &mut self.open;
-        let FieldColumnBuffer::Bytes(column) = &mut columns[field as usize] else { return 0 };
-        let number = intern_value(self.seed, index, bytes, field, column, value);
-        column.numbers.push(number);
-        number
+        self.open.put_bytes(self.shapes.shapes(), self.seed, field, value)
     }
 
     /// Like [`PagesWriter::put_bytes`], but caches the ordinal by `term`, which must identify the
@@ -286,157 +271,57 @@ impl PagesWriter {
             let limit = DECOMPRESSED_BYTES_MAX as u64;
             return Err(BlockError::Limit { what: "bytes in a span", limit });
         }
-        // Many blocks have a single page, and should not pay for counting its values.
-        let dictionary = (!self.entries.is_empty()).then_some(&mut self.dictionary);
-        self.open.write(self.shapes.shapes(), dictionary, &mut self.streams);
-        let start = self.pages.len();
-        self.put_streams()?;
         let columns_start = self.columns.len();
         self.fixed.finish(&mut self.columns)?;
         self.entries.push(PageEntry {
             first_trace,
             first_row,
-            rows: to_u32(self.open.shapes.len()),
+            rows: to_u32(self.open.rows.len()),
             first_ordinal,
-            bytes: start as u64..self.pages.len() as u64,
+            bytes: 0..0,
             columns: columns_start as u64..self.columns.len() as u64,
             raw_length: to_u32(self.open.raw_length),
-            version: FormatVersion::V3,
-            crc32c: crc32c::crc32c(&self.pages[start..]),
+            version: self.version,
+            crc32c: 0,
             columns_crc32c: crc32c::crc32c(&self.columns[columns_start..]),
         });
+        let PagesWriter { open, shapes, dictionary, pages, .. } = self;
+        match &mut self.encoder {
+            PageEncoder::V3(encoder) => encoder.add(open, dictionary, pages)?,
+            PageEncoder::V4(encoder) => encoder.add(open, shapes.shapes(), dictionary, pages)?,
+        }
         self.open.clear();
-        Ok(())
-    }
-
-    /// The lengths of the three streams, then the streams, the first two compressed.
-    fn put_streams(&mut self) -> Result<(), BlockError> {
-        let failed = BlockError::engine("compression");
-        let codes = self.compressor.compress(&self.streams.codes).map_err(&failed)?;
-        let text = self.compressor.compress(&self.streams.text).map_err(failed)?;
-        let out = &mut self.pages;
-        put_varint(out, self.streams.codes.len() as u64);
-        put_varint(out, codes.len() as u64);
-        put_varint(out, self.streams.text.len() as u64);
-        put_varint(out, text.len() as u64);
-        out.extend_from_slice(&codes);
-        out.extend_from_slice(&text);
-        out.extend_from_slice(&self.streams.plain);
         Ok(())
     }
 
     pub(crate) fn finish(mut self) -> Result<PageSections, BlockError> {
         self.flush()?;
+        let (shapes, mut start) = (self.shapes.shapes(), 0);
+        let (values, row_types) = match self.encoder {
+            PageEncoder::V3(_) => (self.dictionary.finish(), None),
+            PageEncoder::V4(encoder) => {
+                let (values, row_types) =
+                    encoder.finish(shapes, self.dictionary, &mut self.pages)?;
+                (values, Some(row_types))
+            }
+        };
+        for (entry, end) in self.entries.iter_mut().zip(self.pages.ends) {
+            entry.bytes = start as u64..end as u64;
+            entry.crc32c = crc32c::crc32c(&self.pages.bytes[start..end]);
+            start = end;
+        }
         Ok(PageSections {
             directory: super::put_directory(&self.entries),
-            shapes: self.shapes.shapes().to_bytes(),
-            values: self.dictionary.finish(),
-            pages: self.pages,
+            shapes: shapes.to_bytes(),
+            values,
+            row_types,
+            pages: self.pages.bytes,
             columns: self.columns,
             entries: self.entries,
         })
     }
 }
 
-impl OpenPage {
-    /// The column of a field.
-    #[inline]
-    fn column(&mut self, shapes: &SpanShapes, field: u32) -> &mut FieldColumnBuffer {
-        while self.columns.len() <= field as usize {
-            let field = shapes.fields().get(self.columns.len());
-            let content = |field: &ShapeField| field.encoding.column_type();
-            self.columns.push(match field.map_or(ColumnType::Empty, content) {
-                ColumnType::Empty => FieldColumnBuffer::Empty,
-                ColumnType::Bytes => FieldColumnBuffer::Bytes(StringColumnWriter::default()),
-                ColumnType::Ints => FieldColumnBuffer::Ints(Vec::new()),
-            });
-        }
-        &mut self.columns[field as usize]
-    }
-
-    /// Writes the page into the streams.
-    fn write(
-        &self,
-        shapes: &SpanShapes,
-        mut dictionary: Option<&mut ValueDictionaryWriter>,
-        out: &mut PageStreams,
-    ) {
-        out.clear();
-        let base = self.parts.iter().map(|part| part.start).min().unwrap_or(0);
-        out.codes.extend_from_slice(&base.to_le_bytes());
-        put_varint(&mut out.codes, self.parts.len() as u64);
-        for part in &self.parts {
-            out.plain.extend_from_slice(&part.id.0);
-            put_varint(&mut out.codes, part.start - base);
-            put_varint(&mut out.codes, part.rows.len() as u64);
-        }
-        let rows: Vec<i64> = self.shapes.iter().map(|shape| i64::from(*shape)).collect();
-        write_ints(&rows, out);
-        write_ints(&self.scopes, out);
-        debug_assert!(self.columns.len() <= shapes.fields().len(), "a field without definition");
-        for (field, column) in (0..).zip(&self.columns) {
-            match column {
-                FieldColumnBuffer::Bytes(column) if !column.numbers.is_empty() => {
-                    column.write(
-                        &self.bytes,
-                        |value| dictionary.as_mut()?.record(field, value),
-                        out,
-                    );
-                }
-                FieldColumnBuffer::Ints(values) => write_ints(values, out),
-                FieldColumnBuffer::Empty | FieldColumnBuffer::Bytes(_) => {}
-            }
-        }
-    }
-
-    fn clear(&mut self) {
-        self.raw_length = 0;
-        self.parts.clear();
-        self.shapes.clear();
-        self.scopes.clear();
-        self.bytes.clear();
-        self.index.clear();
-        for column in &mut self.columns {
-            match column {
-                FieldColumnBuffer::Empty => {}
-                FieldColumnBuffer::Bytes(column) => column.clear(),
-                FieldColumnBuffer::Ints(values) => values.clear(),
-            }
-        }
-    }
-}
-
 fn otlp_length(spans: &[PageSpan<'_>]) -> usize {
     spans.iter().map(|span| span.stored.length()).sum()
-}
-
-/// Interns a value in its column's dictionary, and returns its ordinal.
-#[inline]
-fn intern_value(
-    seed: u64,
-    index: &mut HashTable<(u64, u32, u32)>,
-    bytes: &mut Vec<u8>,
-    field: u32,
-    column: &mut StringColumnWriter,
-    value: &[u8],
-) -> u32 {
-    let is_value = |number: u32| bytes_equal(column.value(bytes, number), value);
-    // Consecutive values are often equal.
-    if let Some(&last) = column.numbers.last()
-        && is_value(last)
-    {
-        return last;
-    }
-    let hash = table_hash(seed ^ u64::from(field), value);
-    let existing = index.find(hash, |(stored_hash, stored_field, number)| {
-        *stored_hash == hash && *stored_field == field && is_value(*number)
-    });
-    if let Some((_, _, number)) = existing {
-        return *number;
-    }
-    let number = to_u32(column.distinct.len());
-    column.distinct.push((to_u32(bytes.len()), to_u32(value.len())));
-    bytes.extend_from_slice(value);
-    index.insert_unique(hash, (hash, field, number), |(hash, _, _)| *hash);
-    number
 }

@@ -21,7 +21,8 @@ impl IndexDirectory {
         let length = |kind| footer.section_range(kind).map(|range| range.end - range.start);
         let mut reader = SectionReader::new(SectionKind::IndexDirectory.as_str(), raw);
         let frames = reader.bytes()?;
-        let postings = Postings::from_directory(frames, length(SectionKind::Postings)?)?;
+        let postings =
+            Postings::from_directory(frames, length(SectionKind::Postings)?, footer.version)?;
         let locator = LocatorChunks::read(&mut reader, length(SectionKind::Locator)?)?;
         Ok(IndexDirectory { postings, locator: Arc::new(locator) })
     }

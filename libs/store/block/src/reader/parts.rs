@@ -11,7 +11,7 @@ use crate::columns::ColumnChunk;
 use crate::columns::narrow::NarrowColumn;
 use crate::columns::start_seconds::StartSecondsColumn;
 use crate::error::BlockError;
-use crate::format::footer::SectionKind;
+use crate::format::footer::{FormatVersion, SectionKind};
 use crate::index::{
     BlockSearcher, IndexPart, IndexPartContent, IndexPartCounts, LoadedIndexParts, OpenIndexPart,
     PartCache, RareValueLocator, SpanLinkIndex, TermDictionary,
@@ -57,8 +57,8 @@ impl Block {
             Ok(section.start + range.start..section.start + range.end)
         };
         match part {
-            IndexPart::Postings(frame) => {
-                within(SectionKind::Postings, directory()?.postings.frame_range(frame))
+            IndexPart::Postings(_) | IndexPart::RowTypes => {
+                within(SectionKind::Postings, directory()?.postings.part_range(part))
             }
             IndexPart::Locator => {
                 within(SectionKind::Locator, Some(directory()?.locator.header_range()))
@@ -127,14 +127,18 @@ impl Block {
             }
             IndexPart::QuantizedDurations => {
                 let section = verified(SectionKind::QuantizedDurations)?;
-                IndexPartContent::QuantizedDurations(NarrowColumn::parse(section, self.rows()?)?)
+                let parse = match self.footer.version >= FormatVersion::V4 {
+                    true => NarrowColumn::parse_planes,
+                    false => NarrowColumn::parse,
+                };
+                IndexPartContent::QuantizedDurations(parse(section, self.rows()?)?)
             }
             IndexPart::Links => {
                 let section = verified(SectionKind::Links)?;
                 IndexPartContent::Links(Arc::new(SpanLinkIndex::parse(&section)?))
             }
-            IndexPart::Postings(frame) => {
-                IndexPartContent::Postings(directory()?.postings.open_frame(frame, bytes)?)
+            IndexPart::Postings(_) | IndexPart::RowTypes => {
+                directory()?.postings.open_part(part, bytes, self.rows()?)?
             }
             IndexPart::Columns(page) => {
                 let page = self.pages.entries().get(page as usize).ok_or_else(missing)?;

@@ -7,7 +7,7 @@ use clew_model::trace::ResourceRecord;
 
 use super::{Block, BlockTraceIds, range_in_tail, read_records};
 use crate::error::BlockError;
-use crate::format::footer::{BlockFooter, FormatVersion, SectionKind};
+use crate::format::footer::{BlockFooter, SectionKind};
 use crate::page::{BlockRecords, ValueDictionary};
 
 /// An entry of the page directory takes about 36 bytes, and few pages have less than 400 spans.
@@ -53,10 +53,7 @@ impl Block {
     ) -> Result<(Vec<Arc<ResourceRecord>>, ValueDictionary), BlockError> {
         let raw = self.verify_section(SectionKind::Resources, section)?;
         let (resources, mut rest) = read_records(SectionKind::Resources, &raw)?;
-        let values = match self.footer.version {
-            FormatVersion::V2 => ValueDictionary::default(),
-            FormatVersion::V3 => ValueDictionary::read(&mut rest)?,
-        };
+        let values = ValueDictionary::read(&mut rest, self.footer.version)?;
         rest.finish()?;
         Ok((resources, values))
     }

@@ -17,7 +17,7 @@ use crate::term::{DecodedTerm, TermBytes, code, decode, value_terms, with_bytes}
 
 /// A block gets grams for up to one in this many of its bytes. Encoded payloads would otherwise make
 /// the index as large as the block.
-const BYTES_PER_GRAM: u64 = 8;
+const BYTES_PER_GRAM: u64 = 6;
 const GRAMS_MIN: u64 = 64 << 10;
 const GRAMS_MAX: u64 = 8 << 20;
 

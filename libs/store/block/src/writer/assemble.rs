@@ -11,7 +11,7 @@ use clew_rollup::{Rollup, RollupOptions};
 
 use super::errors::BlockErrors;
 use super::logs::describe_log_block;
-use super::narrow::NarrowColumns;
+use super::narrow::NarrowColumnsWriter;
 use super::parents::{PositionedSpan, locate_parent};
 use super::rollup::{BlockRollupInput, EncodedRollup};
 use super::sections::{SectionBuffer, put_records};
@@ -37,6 +37,7 @@ use crate::text::TextIndexWriter;
 pub(super) struct BlockAssembler {
     pub(super) meta: BlockMeta,
     rollup_options: Option<RollupOptions>,
+    version: FormatVersion,
     has_text_index: bool,
     has_nesting: bool,
     /// Whether all spans so far without a parent ID are roots, if the block is to say so.
@@ -52,6 +53,7 @@ pub(super) struct BlockAssembler {
     /// The block with the log records.
     pub(super) logs: Option<Vec<u8>>,
     pub(super) pages: PagesWriter,
+    narrow: NarrowColumnsWriter,
     traces: TraceTableWriter,
     resources: RecordInterner<ResourceRecord>,
     scopes: RecordInterner<ScopeRecord>,
@@ -76,6 +78,7 @@ impl BlockAssembler {
         Ok(BlockAssembler {
             meta,
             rollup_options: options.rollup.clone(),
+            version: options.version(),
             has_text_index: options.text_index,
             has_nesting: options.nesting,
             has_only_roots: options.verified_roots,
@@ -86,6 +89,7 @@ impl BlockAssembler {
             removed: RemovedTraces::default(),
             logs: None,
             pages: PagesWriter::new(options, seed)?,
+            narrow: NarrowColumnsWriter::default(),
             traces: TraceTableWriter::default(),
             resources: RecordInterner::new(seed),
             scopes: RecordInterner::new(seed),
@@ -160,6 +164,7 @@ impl BlockAssembler {
             let columns = &copied.columns;
             self.resources.add_row(columns.resource, row);
             self.scopes.add_row(copied.scope, row);
+            self.narrow.push(start, columns);
             self.has_only_roots &= !copied.is_root || columns.parent == ParentLocation::Root;
             let span_start = start.saturating_add(columns.start_in_trace);
             end = end.max(span_start.saturating_add(columns.duration));
@@ -264,6 +269,7 @@ impl BlockAssembler {
                 absent_parent: (parent == ParentLocation::Elsewhere).then_some(span.parent_id),
                 size: span.stored.length() as u64,
             };
+            self.narrow.push(whole.start, &columns);
             let PositionedSpan { stored, table, parent_id, scope, .. } = *span;
             page_spans.push(PageSpan { stored, table, parent_id, scope, columns });
         }
@@ -331,7 +337,7 @@ impl BlockAssembler {
         for trace in traces.iter().filter(|trace| trace.split) {
             split_ids.extend_from_slice(&trace.id.0);
         }
-        let PageSections { pages, columns, directory, shapes, values, entries } =
+        let PageSections { pages, columns, directory, shapes, values, row_types, entries } =
             self.pages.finish()?;
         let columns = Bytes::from(columns);
         let input = BlockRollupInput {
@@ -350,7 +356,8 @@ impl BlockAssembler {
             (kept, ..) => kept,
         };
         let text = self.has_text_index.then(TextIndexWriter::default);
-        let mut index = write_index(stores, resources, scopes, &entries, text, self.has_nesting)?;
+        let mut index =
+            write_index(stores, resources, scopes, &entries, row_types, text, self.has_nesting)?;
         index.keys[intrinsic::ROOT as usize].has_only_roots = self.has_only_roots;
         let IndexSections { dictionary, postings, locator, numbers, links, .. } = index;
         let mut out = SectionBuffer::default();
@@ -369,13 +376,13 @@ impl BlockAssembler {
         drop(postings);
         out.put_raw(SectionKind::Locator, &locator);
         out.put_compressed(SectionKind::Numbers, &numbers)?;
-        out.put_raw(SectionKind::Links, &links);
-        let narrow = NarrowColumns::from_pages(&columns, &entries, traces)?;
+        match self.version >= FormatVersion::V4 {
+            true => out.put_compressed(SectionKind::Links, &links)?,
+            false => out.put_raw(SectionKind::Links, &links),
+        }
         out.put_parts(SectionKind::Columns, columns.into());
         out.put_compressed(SectionKind::Traces, &self.traces.finish(min_start))?;
-        out.put_raw(SectionKind::Seconds, &narrow.seconds);
-        out.put_compressed(SectionKind::RowResources, &narrow.resources)?;
-        out.put_compressed(SectionKind::QuantizedDurations, &narrow.durations)?;
+        self.narrow.finish(self.version, &mut out)?;
         if let Some(rollup) = rollup {
             match rollup.options.is_legacy() {
                 true => out.put_compressed(SectionKind::Rollup, &rollup.bytes)?,
@@ -409,7 +416,7 @@ impl BlockAssembler {
         }
         out.put_raw(SectionKind::SplitIds, &split_ids);
         let footer = BlockFooter {
-            version: FormatVersion::V3,
+            version: self.version,
             tenant: self.meta.tenant,
             origin: self.meta.origin,
             lineage: self.meta.lineage,

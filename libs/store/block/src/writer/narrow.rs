@@ -1,49 +1,40 @@
 //! The *narrow columns* of a block: copies of what most metrics queries need of every span. With
 //! them, such a query reads up to three bytes per span instead of all columns.
 
-use bytes::Bytes;
-
+use super::sections::SectionBuffer;
+use crate::columns::ColumnRow;
 use crate::columns::narrow::NarrowColumn;
-use crate::columns::open_chunks;
 use crate::columns::quantized_duration::QuantizedDuration;
 use crate::columns::start_seconds::StartSecondsWriter;
 use crate::error::BlockError;
-use crate::format::page_entry::PageEntry;
-use crate::format::trace_table::TraceTableInput;
+use crate::format::footer::{FormatVersion, SectionKind};
 
-pub(super) struct NarrowColumns {
-    pub(super) seconds: Vec<u8>,
-    pub(super) resources: Vec<u8>,
-    pub(super) durations: Vec<u8>,
+#[derive(Debug, Default)]
+pub(super) struct NarrowColumnsWriter {
+    seconds: StartSecondsWriter,
+    resources: Vec<u32>,
+    durations: Vec<u32>,
 }
 
-impl NarrowColumns {
-    pub(super) fn from_pages(
-        columns: &Bytes,
-        pages: &[PageEntry],
-        traces: &[TraceTableInput],
-    ) -> Result<NarrowColumns, BlockError> {
-        let start_per_row =
-            |trace: &TraceTableInput| std::iter::repeat_n(trace.start, trace.spans as usize);
-        let mut trace_starts = traces.iter().flat_map(start_per_row);
-        let (mut seconds, mut resources, mut durations) =
-            (StartSecondsWriter::default(), Vec::new(), Vec::new());
-        for chunk in open_chunks(columns, pages)? {
-            chunk.starts.values().for_each(|_, offset| {
-                seconds.push(trace_starts.next().unwrap_or(0).saturating_add(offset));
-            });
-            chunk
-                .resources
-                .values()
-                .for_each(|_, number| resources.push(u32::try_from(number).unwrap_or(0)));
-            chunk
-                .durations
-                .values()
-                .for_each(|_, nanos| durations.push(QuantizedDuration::from_nanos(nanos).0.into()));
-            chunk.check()?;
-        }
-        let (resources, durations) =
-            (NarrowColumn::write(&resources), NarrowColumn::write(&durations));
-        Ok(NarrowColumns { seconds: seconds.finish(), resources, durations })
+impl NarrowColumnsWriter {
+    /// Adds the next row, whose trace starts at `trace_start`.
+    pub(super) fn push(&mut self, trace_start: u64, row: &ColumnRow) {
+        self.seconds.push(trace_start.saturating_add(row.start_in_trace));
+        self.resources.push(row.resource);
+        self.durations.push(QuantizedDuration::from_nanos(row.duration).0.into());
+    }
+
+    pub(super) fn finish(
+        self,
+        version: FormatVersion,
+        out: &mut SectionBuffer,
+    ) -> Result<(), BlockError> {
+        out.put_raw(SectionKind::Seconds, &self.seconds.finish());
+        out.put_compressed(SectionKind::RowResources, &NarrowColumn::write(&self.resources))?;
+        let write = match version >= FormatVersion::V4 {
+            true => NarrowColumn::write_planes,
+            false => NarrowColumn::write,
+        };
+        out.put_compressed(SectionKind::QuantizedDurations, &write(&self.durations))
     }
 }

@@ -4,11 +4,11 @@ use clew_model::TenantId;
 use clew_rollup::RollupOptions;
 
 use crate::format::compaction_meta::CompactionMeta;
-use crate::format::footer::BlockOrigin;
+use crate::format::footer::{BlockOrigin, FormatVersion};
 
 /// How a block is written. The defaults are measured, see `docs/design/block-format.md`.
 ///
-/// Only tests turn off the last three switches, to get blocks like those of earlier releases.
+/// Only tests turn off the last four switches, to get blocks like those of earlier releases.
 #[derive(Debug, Clone)]
 pub struct BlockOptions {
     /// The zstd level of pages.
@@ -19,6 +19,8 @@ pub struct BlockOptions {
     pub rollup: Option<RollupOptions>,
     /// Whether rare and long texts are indexed for regular expressions.
     pub text_index: bool,
+    /// Whether the block has span types, and thus format 4. Nodes of 0.5.0 only read format 3.
+    pub span_types: bool,
     /// Whether the size of each span is stored. If not, rollups count the mean of its page.
     pub span_sizes: bool,
     /// Whether the index has the texts in maps, and knows which spans have several events and which
@@ -38,11 +40,18 @@ impl Default for BlockOptions {
             page_bytes: 512 << 10,
             rollup: Some(RollupOptions::DEFAULT),
             text_index: true,
+            span_types: true,
             span_sizes: true,
             nesting: true,
             verified_roots: true,
             conflict_marks: true,
         }
+    }
+}
+
+impl BlockOptions {
+    pub(crate) const fn version(&self) -> FormatVersion {
+        if self.span_types { FormatVersion::V4 } else { FormatVersion::V3 }
     }
 }
 

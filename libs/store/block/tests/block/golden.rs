@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use clew_block::{Block, BlockOptions, ParentLocation};
+use clew_block::{Block, BlockOptions, IndexPart, ParentLocation};
 use clew_model::semconv::CountingRules;
 use clew_model::trace::Trace;
 use clew_rollup::{Rollup, RollupOptions, RollupSelection, RollupSeries, SeriesFamily};
@@ -30,6 +30,7 @@ const GOLDEN: [&[u8]; 8] = [
 const PARTITIONED: &[u8] = include_bytes!("../golden/v2-partitioned-rollup.block");
 const SPAN_SIZES: &[u8] = include_bytes!("../golden/v2-span-sizes.block");
 const VERSION_3: &[u8] = include_bytes!("../golden/v3.block");
+const VERSION_4: &[u8] = include_bytes!("../golden/v4.block");
 
 fn text(text: &str) -> AttributeValue {
     AttributeValue::Text(text.to_owned())
@@ -175,12 +176,46 @@ fn assert_same_bytes(written: &[u8], golden: &[u8]) {
 #[test]
 fn version_3_has_a_value_dictionary() {
     let rollup = Some(RollupOptions::DEFAULT.with_rules(CountingRules::V2));
-    let options = BlockOptions { text_index: false, rollup, verified_roots: false, ..OPTIONS };
+    let options = BlockOptions {
+        text_index: false,
+        rollup,
+        verified_roots: false,
+        span_types: false,
+        ..OPTIONS
+    };
     assert_same_bytes(&write_small_batches(&options), VERSION_3);
     let (block, stored) = Block::open_without_resources(&Bytes::from_static(VERSION_3)).unwrap();
     let (_, values) = block.read_resources(&stored).unwrap();
     assert!(values.memory_bytes() > 300, "every page has the attribute `long`");
     assert_eq!(read_rollup(VERSION_3).count(SeriesFamily::Operations), 5);
+}
+
+/// The same spans in many traces, so that the block has constants, and lists with types.
+pub(crate) fn repeated_batches() -> Vec<Batch> {
+    let copy = |number: u8| {
+        let mut batches = small_batches();
+        for span in batches.iter_mut().flat_map(|batch| &mut batch.spans) {
+            span.trace += 2 * number;
+            span.attributes.push(("user.id".to_owned(), text(&format!("user-{number}"))));
+        }
+        batches
+    };
+    (0..12).flat_map(copy).collect()
+}
+
+#[test]
+fn version_4_has_span_types() {
+    let (request, golden) = ([traces_data(&repeated_batches())], Bytes::from_static(VERSION_4));
+    let options = BlockOptions { text_index: false, rollup: None, page_bytes: 16_000, ..OPTIONS };
+    assert_same_bytes(&flush(&build_table(&request), &options), VERSION_4);
+    let opened = open(&golden).unwrap();
+    assert!(opened.block.part_range(IndexPart::RowTypes).is_ok());
+    for trace in merged(&request) {
+        assert_eq!(opened.trace(&trace.id).unwrap(), Some(trace));
+    }
+    let field = ScopedField::Intrinsic(Intrinsic::Name);
+    let test = ValuePredicate::Equals(Static::string("SELECT"));
+    assert_eq!(opened.search.lookup(&FieldCondition { field, test }).unwrap().rows.len(), 24);
 }
 
 #[test]

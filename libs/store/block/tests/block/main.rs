@@ -14,4 +14,5 @@ mod resources;
 mod round_trip;
 mod spans;
 mod text;
+mod types;
 mod value_index;

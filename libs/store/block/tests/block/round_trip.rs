@@ -27,6 +27,7 @@ pub(crate) const OPTIONS: BlockOptions = BlockOptions {
     page_bytes: 700,
     rollup: Some(clew_rollup::RollupOptions::DEFAULT),
     text_index: true,
+    span_types: true,
     span_sizes: true,
     nesting: true,
     verified_roots: true,

@@ -38,6 +38,26 @@ def test_flushes_become_one_block_and_nothing_changes_for_readers(clew):
     ledger.verify_search()
 
 
+@pytest.mark.parametrize(("level", "version"), [(8, 3), (9, 4)])
+def test_flushes_and_merges_have_the_format_of_the_feature_level(clew, level, version):
+    server = clew(*FAST, f"metastore.feature_level_max={level}")
+    ledger = Ledger(server)
+
+    def only_block():
+        [block] = blocks(server)
+        shown = command(server, "block", "show", block["object"], "--data-dir", str(server.data))
+        assert shown.returncode == 0, shown.stderr
+        return block["level"], json.loads(shown.stdout)["formatVersion"]
+
+    fill(ledger, server, 1)
+    assert only_block() == (0, version)
+    fill(ledger, server, 2, start=1)
+    settle(server, objects=1)
+    assert only_block() == (1, version)
+    ledger.verify()
+    ledger.verify_search()
+
+
 def test_fragments_are_joined_and_repeated_spans_dropped(clew):
     server = clew(*FAST)
     ledger = Ledger(server)

@@ -81,6 +81,7 @@ impl CachedPartKind {
                 IndexPart::Postings(_)
                 | IndexPart::TextChunk(_)
                 | IndexPart::RowResources
+                | IndexPart::RowTypes
                 | IndexPart::QuantizedDurations,
             ) => 8,
             CachedPartKind::Search

@@ -92,7 +92,8 @@ impl BlockSource {
         // These are quick to open, and adjacent ones are read together.
         let is_small = |part: &IndexPart| {
             use IndexPart::{
-                Columns, Postings, QuantizedDurations, RowResources, Seconds, Slots, TextChunk,
+                Columns, Postings, QuantizedDurations, RowResources, RowTypes, Seconds, Slots,
+                TextChunk,
             };
             matches!(
                 part,
@@ -102,6 +103,7 @@ impl BlockSource {
                     | Columns(_)
                     | Seconds
                     | RowResources
+                    | RowTypes
                     | QuantizedDurations
             )
         };

@@ -1,9 +1,8 @@
-//! Columns of values round-trip in every form.
+//! Columns of values round-trip in the forms of format 4. The tests of whole blocks have the others.
 
 use proptest::prelude::*;
 
-use super::super::value_dictionary::{ValueDictionary, ValueDictionaryWriter};
-use super::super::values::{PageStreams, StringColumnWriter, write_ints};
+use super::super::values::{PageStreams, write_own_strings, write_varying_ints};
 use super::*;
 
 struct StoredStreams([Bytes; 3]);
@@ -19,40 +18,12 @@ impl StoredStreams {
     }
 }
 
-fn column(values: &[Vec<u8>]) -> (StringColumnWriter, Vec<u8>) {
-    let (mut column, mut bytes) = (StringColumnWriter::default(), Vec::new());
-    let mut known: Vec<&Vec<u8>> = Vec::new();
-    for value in values {
-        let number = known.iter().position(|other| *other == value).unwrap_or_else(|| {
-            column.distinct.push((to_u32(bytes.len()), to_u32(value.len())));
-            bytes.extend_from_slice(value);
-            known.push(value);
-            known.len() - 1
-        });
-        column.numbers.push(to_u32(number));
-    }
-    (column, bytes)
-}
-
 fn check_strings(values: &[Vec<u8>]) {
-    for shared in [0, values.len() / 2, values.len()] {
-        let mut dictionary = ValueDictionaryWriter::default();
-        for value in values[..shared].iter().cycle().take(3 * shared) {
-            dictionary.record(0, value);
-        }
-        check_strings_with(values, dictionary);
-    }
-}
-
-fn check_strings_with(values: &[Vec<u8>], mut dictionary: ValueDictionaryWriter) {
-    let (column, bytes) = column(values);
     let mut streams = PageStreams::default();
-    column.write(&bytes, |value| dictionary.record(0, value), &mut streams);
-    let dictionary =
-        ValueDictionary::read(&mut SectionReader::new("test", &dictionary.finish())).unwrap();
+    write_own_strings(&Vec::from_iter(values.iter().map(Vec::as_slice)), &mut streams);
     let stored = StoredStreams::new(streams);
     let mut from = stored.readers();
-    let read = StringColumnReader::read(&mut from, values.len(), dictionary.field(0)).unwrap();
+    let read = StringColumnReader::read(&mut from, values.len(), None).unwrap();
     let (mut buffer, mut cursor) = (Vec::new(), read.cursor());
     for (at, value) in values.iter().enumerate() {
         assert_eq!(cursor.get(at), Some(value.as_slice()));
@@ -64,6 +35,11 @@ fn check_strings_with(values: &[Vec<u8>], mut dictionary: ValueDictionaryWriter)
     assert_eq!(read.length(values.len()), None);
     assert!(!read.append(values.len(), &mut buffer));
     assert_eq!([from.codes, from.text, from.plain].map(|r| r.remaining()), [0, 0, 0]);
+}
+
+#[test]
+fn a_zero_byte_is_no_digit() {
+    check_strings(&[b"\0a".to_vec(), b"1b".to_vec(), b"2c".to_vec(), b"3d".to_vec()]);
 }
 
 proptest! {
@@ -86,7 +62,7 @@ proptest! {
             prop_oneof![any::<i64>(), 0i64..3, -9i64..400], 0..600),
     ) {
         let mut streams = PageStreams::default();
-        write_ints(&values, &mut streams);
+        write_varying_ints(&values, &mut streams);
         let stored = StoredStreams::new(streams);
         let mut from = stored.readers();
         let read = IntColumnReader::read(&mut from, values.len()).unwrap();
