@@ -76,7 +76,7 @@ pub(crate) struct PageSections {
     pub(crate) shapes: Vec<u8>,
     /// The raw value dictionary, with the types.
     pub(crate) values: Vec<u8>,
-    /// The type of each row, unless the format has none.
+    /// The span type of each row. `None` in format 3.
     pub(crate) row_types: Option<Vec<u32>>,
     pub(crate) entries: Vec<PageEntry>,
 }

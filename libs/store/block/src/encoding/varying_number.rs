@@ -6,7 +6,7 @@ use super::bitpacking::bits_at;
 
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct VaryingNumber {
-    /// Twice the bit width, plus one for thousands.
+    /// Twice the bit width, plus one if the number is stored divided by 1,000.
     pub(crate) code: u8,
     /// The bits after the leading one, and their number.
     pub(crate) bits: (u64, u32),

@@ -53,7 +53,7 @@ struct PostingsFrame {
     /// Its offset in the concatenated raw frames.
     start: usize,
     raw_length: usize,
-    /// About how long its lists with types are as plain ones. `None` before format 4.
+    /// The estimated size of its lists once their types are expanded to rows. `None` before format 4.
     expanded_length: Option<usize>,
     /// Its compressed bytes in the section.
     byte_range: Range<u64>,

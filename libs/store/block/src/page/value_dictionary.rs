@@ -26,7 +26,7 @@ const VALUE_BYTES_MAX: usize = 16 << 10;
 /// A value is *common*, and is added, once this many traces have had it.
 const TRACES_MIN: u8 = 3;
 
-/// At this many counted values, the rare ones are forgotten.
+/// When this many values are being counted, the rare ones are dropped to limit memory.
 const CANDIDATES_MAX: usize = 100_000;
 
 /// What the pages of a block share.
