@@ -41,7 +41,7 @@ impl PageFields {
         let text = read_stream_lengths(&mut reader)?;
         let mut zstd = Decompressor::default();
         let codes = zstd.decompress(PAGE, reader.take(codes.1)?, codes.0)?;
-        let common_text = &records.values.common_text;
+        let common_text = &records.values.open()?.common_text;
         let text = zstd.decompress_with(common_text, PAGE, reader.take(text.1)?, text.0)?;
         let plain = Bytes::copy_from_slice(reader.take(reader.remaining())?);
         let mut from = StreamReaders::new(PAGE, &codes, &text, &plain);
@@ -89,7 +89,7 @@ fn read_untyped(
             _ if count == 0 => FieldValues::Empty,
             ColumnType::Empty => FieldValues::Empty,
             ColumnType::Bytes => {
-                let dictionary = records.values.field(columns.len()).map(|it| &**it);
+                let dictionary = records.values.open()?.field(columns.len()).map(|it| &**it);
                 FieldValues::Bytes(StringColumnReader::read(from, count, dictionary)?)
             }
             ColumnType::Ints => FieldValues::Ints(IntColumnReader::read(from, count)?),

@@ -71,8 +71,9 @@ impl TypedRows {
         let (mut used, mut slots, mut steps) =
             (Vec::with_capacity(counted.len()), Vec::with_capacity(16 * counted.len()), 0usize);
         let mut lengths = vec![0; definitions.len()];
+        let stored_types = &records.values.open()?.types;
         for (ordinal, count) in counted {
-            let stored = records.values.types.get(ordinal).ok_or(corrupt("a type is missing"))?;
+            let stored = stored_types.get(ordinal).ok_or(corrupt("a type is missing"))?;
             let mut reader = SectionReader::new(PAGE, stored);
             let (shape, scope, first) = (reader.varint_u32()?, reader.varint_u32()?, slots.len());
             let its_fields = records.shapes.shape(shape).ok_or(corrupt("a shape is missing"))?;
@@ -114,7 +115,7 @@ impl TypedRows {
         records: &BlockRecords,
     ) -> Result<FieldValues, BlockError> {
         let FieldSlots { open, slots } = std::mem::take(&mut self.fields[field]);
-        let dictionary = records.values.field(field);
+        let dictionary = records.values.open()?.field(field);
         Ok(match records.shapes.fields()[field].encoding.column_type() {
             _ if open == 0 && slots.is_empty() => FieldValues::Empty,
             ColumnType::Empty => FieldValues::Empty,

@@ -3,19 +3,23 @@
 //!
 //! Stored form: the number of fields; for each, the number of its values and their lengths (varints),
 //! and then their bytes. A number has 8 bytes. From format 4 on, the [types](super::types) follow, and
-//! then the *common text* (bytes), which is the zstd dictionary for the text of the pages.
+//! then the *common text* (bytes), which is the zstd dictionary for the text of the pages. All that is
+//! then compressed by itself, and stored as its length (varint) and a zstd frame (bytes).
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use clew_model::wire::put_varint;
 use hashbrown::{HashMap, HashTable};
 
 use super::read_values::value_between;
 use super::types::SpanTypes;
-use crate::encoding::codec::{SectionReader, to_u32};
+use crate::encoding::codec::{Compressor, Decompressor, SectionReader, put_bytes, to_u32};
 use crate::encoding::hash::hash64;
 use crate::error::BlockError;
 use crate::format::footer::FormatVersion;
+
+const SECTION: &str = "value dictionary";
+const ZSTD_LEVEL: i32 = 3;
 
 /// Reading any page takes the whole dictionary, so it has to stay small.
 const BYTES_MAX: usize = 1 << 20;
@@ -29,9 +33,18 @@ const TRACES_MIN: u8 = 3;
 /// When this many values are being counted, the rare ones are dropped to limit memory.
 const CANDIDATES_MAX: usize = 100_000;
 
-/// What the pages of a block share.
+/// What the pages of a block share. From format 4 on, it stays compressed until a page is read, which most
+/// searches and metrics queries never do.
 #[derive(Debug, Default)]
 pub struct ValueDictionary {
+    packed: Vec<u8>,
+    raw_length: usize,
+    /// `None` if it is malformed.
+    open: OnceLock<Option<OpenValueDictionary>>,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct OpenValueDictionary {
     /// By the ordinal of the field. Decoded pages share them.
     fields: Vec<Arc<FieldDictionary>>,
     pub(super) types: SpanTypes,
@@ -80,7 +93,51 @@ impl ValueDictionary {
         reader: &mut SectionReader<'_>,
         version: FormatVersion,
     ) -> Result<ValueDictionary, BlockError> {
-        let mut dictionary = ValueDictionary::default();
+        if version < FormatVersion::V4 {
+            let open = Some(OpenValueDictionary::read(reader, version)?).into();
+            return Ok(ValueDictionary { open, ..ValueDictionary::default() });
+        }
+        let raw_length = reader.varint_u32()? as usize;
+        Ok(ValueDictionary { raw_length, packed: reader.bytes()?.to_vec(), open: OnceLock::new() })
+    }
+
+    /// The stored form in format 4.
+    pub(super) fn pack(raw: &[u8]) -> Result<Vec<u8>, BlockError> {
+        let mut out = Vec::new();
+        put_varint(&mut out, raw.len() as u64);
+        put_bytes(&mut out, &Compressor::default().compress(raw, ZSTD_LEVEL)?);
+        Ok(out)
+    }
+
+    pub(super) fn open(&self) -> Result<&OpenValueDictionary, BlockError> {
+        let unpack = || {
+            let raw =
+                Decompressor::default().decompress(SECTION, &self.packed, self.raw_length).ok()?;
+            let mut reader = SectionReader::new(SECTION, &raw);
+            let open = OpenValueDictionary::read(&mut reader, FormatVersion::V4).ok()?;
+            reader.finish().ok().map(|()| open)
+        };
+        self.open
+            .get_or_init(unpack)
+            .as_ref()
+            .ok_or(BlockError::corrupt(SECTION, "it is malformed"))
+    }
+
+    /// The approximate memory use in bytes, once it is open.
+    pub fn memory_bytes(&self) -> usize {
+        // The end of a value takes three bytes more than its length did.
+        let estimate = self.raw_length + self.raw_length / 4;
+        let open = self.open.get().and_then(Option::as_ref);
+        self.packed.len() + open.map_or(estimate, OpenValueDictionary::memory_bytes)
+    }
+}
+
+impl OpenValueDictionary {
+    fn read(
+        reader: &mut SectionReader<'_>,
+        version: FormatVersion,
+    ) -> Result<OpenValueDictionary, BlockError> {
+        let mut dictionary = OpenValueDictionary::default();
         if version >= FormatVersion::V3 {
             for _ in 0..reader.count(1)? {
                 let (text, ends) = read_strings(reader)?;
@@ -98,8 +155,7 @@ impl ValueDictionary {
         self.fields.get(field)
     }
 
-    /// The approximate memory use in bytes.
-    pub fn memory_bytes(&self) -> usize {
+    fn memory_bytes(&self) -> usize {
         let bytes = |field: &Arc<FieldDictionary>| {
             size_of::<FieldDictionary>() + field.text.len() + size_of_val(&*field.ends)
         };
@@ -201,7 +257,7 @@ mod tests {
         assert_eq!(ordinals, [None, None, None, Some(0), Some(0)]);
         let stored = writer.finish();
         let mut reader = SectionReader::new("test", &stored);
-        let read = ValueDictionary::read(&mut reader, FormatVersion::V3).unwrap();
+        let read = OpenValueDictionary::read(&mut reader, FormatVersion::V3).unwrap();
         assert_eq!(read.field(0).unwrap().get(0), None);
         assert_eq!(read.field(1).unwrap().get(0), Some(&b"GET /cart"[..]));
     }

@@ -14,7 +14,7 @@ use crate::error::BlockError;
 use crate::page::open_values::ValueCode;
 use crate::page::shapes::SpanShapes;
 use crate::page::types::{OPEN, SpanType, SpanTypesBuilder};
-use crate::page::value_dictionary::ValueDictionaryWriter;
+use crate::page::value_dictionary::{ValueDictionary, ValueDictionaryWriter};
 use crate::page::values::{PageStreams, write_own_strings, write_varying_ints};
 
 /// The sample ends with the page that brings it to this size as OTLP.
@@ -170,7 +170,7 @@ impl TypedEncoder {
         let mut section = dictionary.finish();
         self.types.types().write(&mut section);
         put_bytes(&mut section, &self.common_text);
-        Ok((section, self.row_types))
+        Ok((ValueDictionary::pack(&section)?, self.row_types))
     }
 }
 
