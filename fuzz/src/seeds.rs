@@ -1,5 +1,6 @@
 //! Valid spans and queries, in the forms that the targets take.
 
+use clew_block::{DefinitionSet, TypeTable};
 use clew_model::otlp::{ScanLimits, json_to_protobuf};
 use clew_proto::shard::v1::{Batch, LogEntry};
 use prost::Message;
@@ -75,9 +76,12 @@ pub(crate) fn log_entries() -> Vec<Vec<u8>> {
             traces: zstd::bulk::compress(&request, level).unwrap().into(),
             ..Batch::default()
         };
+        let typed = TypeTable::new(1, 1).encode_otlp(&request, &DefinitionSet::default()).unwrap();
+        let typed = typed.compress().unwrap().into();
+        let typed = Batch { tenant: batch.tenant.clone(), typed, ..Batch::default() };
         LogEntry {
-            batches: vec![batch.clone(), Batch { logs: true, ..batch }],
-            flushed: Vec::new(),
+            batches: vec![typed, batch.clone(), Batch { logs: true, ..batch }],
+            ..LogEntry::default()
         }
         .encode_to_vec()
     };

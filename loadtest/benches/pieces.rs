@@ -87,7 +87,7 @@ impl Workload {
                 traces: zstd::bulk::compress(request, 1).unwrap().into(),
                 ..Batch::default()
             };
-            Bytes::from(LogEntry { batches: vec![batch], flushed: Vec::new() }.encode_to_vec())
+            Bytes::from(LogEntry { batches: vec![batch], ..LogEntry::default() }.encode_to_vec())
         };
         self.requests.iter().map(entry).collect()
     }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clew_model::ErrorKind;
+use clew_proto::TYPE_EPOCH_ENDED;
 use clew_proto::shard::v1::shard_service_client::ShardServiceClient;
 use clew_proto::shard::v1::{AppendFailure, AppendRequest, append_outcome};
 use clew_runtime::{CpuPhase, ServiceError};
@@ -14,7 +15,7 @@ use tokio::sync::oneshot;
 
 use crate::context::IngestContext;
 use crate::error::PushError;
-use crate::pack::{PackedBatch, pack_requests};
+use crate::pack::{CarriedDefinitions, PackedBatch, pack_requests};
 use crate::pending::{AcceptedRequest, PartFailure, PartOutcome, PendingPart, PendingRequest};
 use crate::plan::RequestPart;
 
@@ -82,14 +83,26 @@ pub(crate) fn start_append(ingest: &Arc<IngestContext>, requests: Vec<PendingReq
     if requests.len() > 1 {
         ingest.metrics.combined_requests.inc_by(requests.len() as u64);
     }
-    ingest.deps.tasks.spawn(append_requests(ingest.clone(), requests));
+    spawn_append(ingest, requests, CarriedDefinitions::New);
 }
 
-async fn append_requests(ingest: Arc<IngestContext>, requests: Vec<PendingRequest>) {
+fn spawn_append(
+    ingest: &Arc<IngestContext>,
+    requests: Vec<PendingRequest>,
+    carried: CarriedDefinitions,
+) {
+    ingest.deps.tasks.spawn(append_requests(ingest.clone(), requests, carried));
+}
+
+async fn append_requests(
+    ingest: Arc<IngestContext>,
+    requests: Vec<PendingRequest>,
+    carried: CarriedDefinitions,
+) {
     let context = ingest.clone();
     let pack = move || {
         let _cpu = context.deps.cpu.measure(CpuPhase::Receive);
-        pack_requests(requests, context.config.batch_bytes_max.as_usize())
+        pack_requests(&context, requests, carried)
     };
     // If packing panics, the channels of the parts close, which fails their requests.
     let Ok(batches) = ingest.deps.tasks.compute(pack).await else { return };
@@ -97,10 +110,12 @@ async fn append_requests(ingest: Arc<IngestContext>, requests: Vec<PendingReques
 }
 
 /// Appends batches for shards that one node leads.
-async fn append_batches(ingest: &IngestContext, batches: Vec<PackedBatch>) {
+async fn append_batches(ingest: &Arc<IngestContext>, batches: Vec<PackedBatch>) {
     let Some(leader) = batches.first().map(|packed| packed.leader.clone()) else { return };
-    let has_fallback = |packed: &&PackedBatch| packed.parts.iter().any(|of| of.part.fallback);
-    ingest.metrics.fallback_batches.inc_by(batches.iter().filter(has_fallback).count() as u64);
+    ingest
+        .metrics
+        .fallback_batches
+        .inc_by(batches.iter().filter(|it| it.is_fallback()).count() as u64);
     ingest.metrics.batches.inc_by(batches.len() as u64);
     let timeout = ingest.append_timeout() / ATTEMPTS;
     let request = AppendRequest {
@@ -116,10 +131,24 @@ async fn append_batches(ingest: &IngestContext, batches: Vec<PackedBatch>) {
         Some(Err(status)) => Err(ServiceError::from(status)),
         None => Err(timeout_error("the leader of the shard does not respond")),
     };
+    let mut refused = Vec::new();
     for packed in batches {
-        let error = match outcomes.as_mut().map(|all| all.next().and_then(|next| next.outcome)) {
-            Ok(Some(append_outcome::Outcome::Index(_))) => None,
-            Ok(Some(append_outcome::Outcome::Failure(failure))) => Some(to_service_error(failure)),
+        let next = outcomes.as_mut().map(|all| all.next().unwrap_or_default());
+        let error = match next.map(|next| next.outcome.map(|outcome| (outcome, next.type_epoch))) {
+            Ok(Some((append_outcome::Outcome::Index(_), type_epoch))) => {
+                packed.set_type_epoch(type_epoch);
+                None
+            }
+            Ok(Some((append_outcome::Outcome::Failure(failure), _)))
+                if failure.reason == TYPE_EPOCH_ENDED =>
+            {
+                packed.set_type_epoch(0);
+                refused.extend(packed.into_requests());
+                continue;
+            }
+            Ok(Some((append_outcome::Outcome::Failure(failure), _))) => {
+                Some(to_service_error(failure))
+            }
             Ok(None) => {
                 Some(timeout_error("the leader of the shard did not report the result for a batch"))
             }
@@ -131,6 +160,9 @@ async fn append_batches(ingest: &IngestContext, batches: Vec<PackedBatch>) {
                 Some(error) => PartOutcome::Failed(Box::new(PartFailure { part, error })),
             });
         }
+    }
+    if !refused.is_empty() {
+        spawn_append(ingest, refused, CarriedDefinitions::All);
     }
 }
 

@@ -24,6 +24,7 @@ use crate::redaction::RedactionSource;
 use crate::refusals::RefusalTracker;
 use crate::ring_cache::RingCache;
 use crate::router::WriteRouter;
+use crate::tenant_types::TenantTypeCache;
 
 /// The state that all requests share.
 pub(crate) struct IngestContext {
@@ -36,6 +37,7 @@ pub(crate) struct IngestContext {
     pub(crate) span_rates: RateLimiter,
     pub(crate) redaction: RedactionSource,
     pub(crate) rings: RingCache,
+    pub(crate) types: TenantTypeCache,
     pub(crate) severity_min: Severity,
     pub(crate) filtered_logs: FilteredLogCounter,
     pub(crate) warnings: RateLimitedLog,

@@ -40,7 +40,7 @@ pub struct DistributorDeps {
     pub multitenancy_enabled: bool,
 }
 
-/// The role that accepts spans. It has no state, so any number of them can run side by side.
+/// The role that accepts spans. It only has caches, so any number of them can run side by side.
 pub struct Distributor {
     ingest: Arc<IngestContext>,
 }
@@ -89,6 +89,7 @@ impl DistributorConfig {
             )?,
             severity_min: self.logs.parse_severity_min()?,
             filtered_logs: Default::default(),
+            types: Default::default(),
             warnings: clew_runtime::RateLimitedLog::new(&deps.clock),
             traces: pipeline(
                 self.bytes_in_flight_max.0,

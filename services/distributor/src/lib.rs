@@ -50,6 +50,7 @@ mod response;
 mod ring_cache;
 mod router;
 mod tenant;
+mod tenant_types;
 mod translator;
 mod uploads;
 mod zipkin;

@@ -1,37 +1,45 @@
-//! Packs the parts of requests into batches: one per shard, in which each resource and scope occurs
-//! once. Spans are copied straight from the bodies of their requests.
+//! Packs the parts of requests into batches, one per shard. Spans are read straight from the bodies of
+//! their requests.
 
-use std::cell::RefCell;
+mod order;
+mod otlp;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use bytes::Bytes;
-use clew_model::otlp::envelope::{CHILDREN, RESOURCES, envelope_len, put_message, put_schema_url};
-use clew_model::otlp::request::ScannedSpan;
-use clew_model::otlp::{ScannedRequest, Signal};
-use clew_model::wire::{bytes_field_len, put_bytes_field, put_len_header};
-use clew_proto::shard::v1::{Batch, ReceivedSizes, ShardBatch};
-use hashbrown::HashMap;
-use zstd::bulk::Compressor;
+use clew_model::TenantId;
+use clew_model::otlp::Signal;
+use clew_proto::shard::v1::{Batch, ShardBatch};
 
+use self::order::{NumberedSpan, SpanSorter, received_sizes};
+use crate::context::IngestContext;
 use crate::error::PushError;
 use crate::pending::{AcceptedRequest, PendingPart, PendingRequest};
-use crate::request_sizes::RequestSizes;
 use crate::router::LeaderNode;
+use crate::tenant_types::{TenantTypes, TypedBatch};
 
-/// A low level: the distributor is CPU-bound, and higher levels gain little.
-const ZSTD_LEVEL: i32 = 1;
+/// Which definitions of span types a batch carries.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum CarriedDefinitions {
+    /// Those that its shard has not acknowledged.
+    New,
+    /// All that it uses, so that no shard can refuse it for their lack.
+    All,
+}
 
-thread_local! {
-    /// Creating a context costs as much as compressing a small batch.
-    static COMPRESSOR: RefCell<Option<Compressor<'static>>> = const { RefCell::new(None) };
+/// The definitions that a typed batch carries, and their table.
+struct SentDefinitions {
+    types: Arc<TenantTypes>,
+    numbers: Vec<u32>,
 }
 
 /// A batch that is ready to send, and the parts whose spans it has.
 pub(crate) struct PackedBatch {
     pub(crate) leader: LeaderNode,
     pub(crate) message: ShardBatch,
-    pub(crate) parts: Vec<PendingPart>,
+    /// Each with its request.
+    parts: Vec<(Arc<AcceptedRequest>, PendingPart)>,
+    definitions: Option<SentDefinitions>,
     reservation: BatchReservation,
 }
 
@@ -41,9 +49,28 @@ impl PackedBatch {
         self.reservation.bytes
     }
 
+    pub(crate) fn is_fallback(&self) -> bool {
+        self.parts.iter().any(|(_, pending)| pending.part.fallback)
+    }
+
+    /// Records for which type epoch the shard keeps the definitions of this batch: 0 for none.
+    pub(crate) fn set_type_epoch(&self, epoch: u64) {
+        if let Some(SentDefinitions { types, numbers }) = &self.definitions {
+            types.acknowledge(self.message.shard, epoch, numbers);
+        }
+    }
+
     /// Frees the batch. If that came after the outcomes, a client could find its memory still used.
     pub(crate) fn into_parts(self) -> Vec<PendingPart> {
-        self.parts
+        self.parts.into_iter().map(|(_, part)| part).collect()
+    }
+
+    /// Frees the batch, so that its parts can be packed again.
+    pub(crate) fn into_requests(self) -> impl Iterator<Item = PendingRequest> {
+        let filtered_logs = self.message.batch.and_then(|batch| batch.received_sizes);
+        let filtered_logs = filtered_logs.into_iter().flat_map(|sizes| sizes.filtered_logs);
+        self.reservation.request.filtered_logs.lock().extend(filtered_logs);
+        self.parts.into_iter().map(|(request, part)| PendingRequest { request, parts: vec![part] })
     }
 }
 
@@ -84,24 +111,30 @@ struct PlannedBatch {
     raw_bytes: usize,
 }
 
-/// Packs requests of one tenant into batches of up to `bytes_max` before compression, unless a
+/// Packs requests of one tenant into batches of up to `batch_bytes_max` as OTLP, unless a
 /// single part is larger. Parts whose batch does not fit into memory are refused here.
-pub(crate) fn pack_requests(pending: Vec<PendingRequest>, bytes_max: usize) -> Vec<PackedBatch> {
+pub(crate) fn pack_requests(
+    ingest: &IngestContext,
+    pending: Vec<PendingRequest>,
+    carried: CarriedDefinitions,
+) -> Vec<PackedBatch> {
     let (requests, parts): (Vec<_>, Vec<_>) =
         pending.into_iter().map(|pending| (pending.request, pending.parts)).unzip();
-    let mut encoder = BatchEncoder::new(&requests);
+    let mut packer =
+        BatchPacker { ingest, sorter: SpanSorter::new(&requests), requests: &requests, carried };
     let mut packed = Vec::new();
-    for planned in plan_batches(&requests, parts, bytes_max) {
-        let made = make_batch(&planned, &requests, &mut encoder);
-        let parts = planned.parts.into_iter().map(|(_, part)| part);
+    for planned in plan_batches(&requests, parts, ingest.config.batch_bytes_max.as_usize()) {
+        let made = packer.make_batch(&planned);
+        let parts = planned.parts.into_iter().map(|(at, part)| (requests[at].clone(), part));
         match made {
-            Ok((batch, reservation)) => packed.push(PackedBatch {
+            Ok((batch, definitions, reservation)) => packed.push(PackedBatch {
                 leader: planned.leader,
                 message: ShardBatch { shard: planned.key.shard, batch: Some(batch) },
                 parts: parts.collect(),
+                definitions,
                 reservation,
             }),
-            Err(error) => parts.for_each(|part| part.refuse(&error)),
+            Err(error) => parts.for_each(|(_, part)| part.refuse(&error)),
         }
     }
     packed
@@ -141,211 +174,77 @@ fn plan_batches(
     batches
 }
 
-fn make_batch(
-    planned: &PlannedBatch,
-    requests: &[Arc<AcceptedRequest>],
-    encoder: &mut BatchEncoder<'_>,
-) -> Result<(Batch, BatchReservation), PushError> {
-    let first = &requests[planned.parts[0].0];
-    let parts = || planned.parts.iter().map(|(at, pending)| (*at, pending.part.spans.as_slice()));
-    let uncompressed = BatchReservation::new(first, planned.raw_bytes)?;
-    let (encoded, mut received_sizes) = encoder.encode(parts());
-    for (at, _) in &planned.parts {
-        received_sizes.filtered_logs.append(&mut requests[*at].filtered_logs.lock());
-    }
-    let raw_bytes = encoded.len() as u64;
-    let traces =
-        compress(&encoded).map_err(|error| PushError::Internal(format!("zstd: {error}")))?;
-    drop((encoded, uncompressed));
-    let reservation = BatchReservation::new(first, traces.len())?;
-    let spans: usize = parts().map(|(_, spans)| spans.len()).sum();
-    let batch = Batch {
-        tenant: first.tenant.as_str().to_owned(),
-        received_unix_nanos: first.received.0,
-        // A batch has at most 4 GiB, and so fewer spans than that.
-        spans: u32::try_from(spans).unwrap_or(u32::MAX),
-        raw_bytes,
-        traces,
-        generation: planned.key.generation,
-        fallback: planned.key.fallback,
-        logs: first.signal == Signal::Logs,
-        received_sizes: Some(received_sizes),
-    };
-    Ok((batch, reservation))
+/// Encodes the batches of some requests.
+struct BatchPacker<'a> {
+    ingest: &'a IngestContext,
+    requests: &'a [Arc<AcceptedRequest>],
+    sorter: SpanSorter<'a>,
+    carried: CarriedDefinitions,
 }
 
-fn compress(encoded: &[u8]) -> std::io::Result<Bytes> {
-    COMPRESSOR.with_borrow_mut(|compressor| {
-        let compressor = match compressor {
-            Some(compressor) => compressor,
-            None => {
-                let mut made = Compressor::new(ZSTD_LEVEL)?;
-                // Checked wherever the batch is read: on the wire, in the log, on every replica.
-                made.include_checksum(true)?;
-                compressor.insert(made)
-            }
-        };
-        let mut compressed = compressor.compress(encoded)?;
-        // It was allocated for the worst case.
-        compressed.shrink_to_fit();
-        Ok(compressed.into())
-    })
-}
-
-/// A resource or a scope, as encoded.
-#[derive(Clone, Copy, PartialEq, Eq, Hash)]
-struct SpanEnvelope<'a> {
-    message: &'a [u8],
-    schema_url: &'a [u8],
-}
-
-impl SpanEnvelope<'_> {
-    /// The length of its `ResourceSpans` or `ScopeSpans`, with children of this length.
-    fn len_with(&self, children: usize) -> usize {
-        envelope_len(self.message, self.schema_url) + children
-    }
-}
-
-/// Numbers distinct envelopes in the order of their first use. A scope is distinct for each
-/// resource, its parent.
-struct EnvelopeTable<'a> {
-    numbers: HashMap<(usize, SpanEnvelope<'a>), usize>,
-    envelopes: Vec<SpanEnvelope<'a>>,
-}
-
-impl<'a> EnvelopeTable<'a> {
-    /// Has room for the largest of these counts, because growing hashes every envelope again.
-    fn for_counts(counts: impl Iterator<Item = usize>) -> EnvelopeTable<'a> {
-        const RESERVED_MAX: usize = 1_024;
-        let count = counts.max().unwrap_or(0).min(RESERVED_MAX);
-        EnvelopeTable {
-            numbers: HashMap::with_capacity(count),
-            envelopes: Vec::with_capacity(count),
-        }
-    }
-
-    fn intern(&mut self, parent: usize, message: &'a [u8], schema_url: &'a [u8]) -> usize {
-        let envelope = SpanEnvelope { message, schema_url };
-        *self.numbers.entry((parent, envelope)).or_insert_with(|| {
-            self.envelopes.push(envelope);
-            self.envelopes.len() - 1
-        })
-    }
-}
-
-/// An encoded span, with the ordinals of its resource and scope.
-struct NumberedSpan<'a> {
-    resource: usize,
-    scope: usize,
-    bytes: &'a [u8],
-    envelope_bytes: u32,
-    record_bytes: u32,
-}
-
-fn received_sizes(spans: &[NumberedSpan<'_>]) -> ReceivedSizes {
-    let records = spans.iter().map(|span| span.record_bytes).take_while(|bytes| *bytes > 0);
-    let firsts = (0u32..).zip(spans).filter(|(_, span)| span.envelope_bytes > 0);
-    let (envelope_spans, envelope_bytes) =
-        firsts.map(|(at, span)| (at, span.envelope_bytes)).unzip();
-    ReceivedSizes {
-        envelope_spans,
-        envelope_bytes,
-        record_bytes: records.collect(),
-        filtered_logs: Vec::new(),
-    }
-}
-
-/// One request, and the numbers of those of its resources and scopes that were used so far.
-struct NumberedRequest<'a> {
-    scan: &'a ScannedRequest,
-    sizes: &'a RequestSizes,
-    resources: Vec<Option<usize>>,
-    scopes: Vec<Option<usize>>,
-}
-
-/// Encodes spans of several requests as `TracesData`. Each resource and scope of a request is hashed
-/// once, however many batches it occurs in.
-struct BatchEncoder<'a> {
-    requests: Vec<NumberedRequest<'a>>,
-    resources: EnvelopeTable<'a>,
-    scopes: EnvelopeTable<'a>,
-}
-
-impl<'a> BatchEncoder<'a> {
-    fn new(requests: &'a [Arc<AcceptedRequest>]) -> BatchEncoder<'a> {
-        let scans = || requests.iter().map(|request| &request.scan);
-        let resources = EnvelopeTable::for_counts(scans().map(|scan| scan.resources.len()));
-        let scopes = EnvelopeTable::for_counts(scans().map(|scan| scan.scopes.len()));
-        let requests = requests.iter().map(|request| NumberedRequest {
-            scan: &request.scan,
-            sizes: &request.sizes,
-            resources: vec![None; request.scan.resources.len()],
-            scopes: vec![None; request.scan.scopes.len()],
-        });
-        BatchEncoder { requests: requests.collect(), resources, scopes }
-    }
-
-    /// `span` is from the scan of the request at `position`, so its indexes are valid there.
-    fn number_span(&mut self, position: usize, span: &ScannedSpan) -> NumberedSpan<'a> {
-        let request = &mut self.requests[position];
-        let (scan, resource, scope) = (request.scan, span.resource as usize, span.scope as usize);
-        let resource = *request.resources[resource].get_or_insert_with(|| {
-            let sent = &scan.resources[resource];
-            self.resources.intern(0, &sent.message, &sent.schema_url)
-        });
-        let scope = *request.scopes[scope].get_or_insert_with(|| {
-            let sent = &scan.scopes[scope];
-            self.scopes.intern(resource, &sent.message, &sent.schema_url)
-        });
-        NumberedSpan {
-            resource,
-            scope,
-            bytes: scan.span_bytes(span),
-            envelope_bytes: request.sizes.envelope_bytes(span),
-            record_bytes: request.sizes.record_bytes(span),
-        }
-    }
-
-    /// Encodes spans, given with the positions of their requests. Those of a scope keep their order.
-    fn encode<'s>(
+impl BatchPacker<'_> {
+    fn make_batch(
         &mut self,
-        parts: impl Iterator<Item = (usize, &'s [ScannedSpan])>,
-    ) -> (Vec<u8>, ReceivedSizes) {
-        let mut spans = Vec::new();
-        for (position, part) in parts {
-            spans.extend(part.iter().map(|span| self.number_span(position, span)));
+        planned: &PlannedBatch,
+    ) -> Result<(Batch, Option<SentDefinitions>, BatchReservation), PushError> {
+        let first = &self.requests[planned.parts[0].0];
+        let uncompressed = BatchReservation::new(first, planned.raw_bytes)?;
+        let parts = planned.parts.iter().map(|(at, pending)| (*at, pending.part.spans.as_slice()));
+        let spans = self.sorter.sort(parts);
+        let mut sizes = received_sizes(&spans);
+        for (at, _) in &planned.parts {
+            sizes.filtered_logs.append(&mut self.requests[*at].filtered_logs.lock());
         }
-        spans.sort_by_key(|span| (span.resource, span.scope));
-        let runs = spans.chunk_by(|a, b| a.resource == b.resource);
-        let runs = Vec::from_iter(runs.map(|run| (run, self.resource_len(run))));
-        let length = runs.iter().map(|(_, length)| bytes_field_len(RESOURCES, *length));
-        let mut out = Vec::with_capacity(length.sum());
-        for (run, length) in runs {
-            let resource = self.resources.envelopes[run[0].resource];
-            put_len_header(&mut out, RESOURCES, length);
-            put_message(&mut out, resource.message);
-            for run in run.chunk_by(|a, b| a.scope == b.scope) {
-                let scope = self.scopes.envelopes[run[0].scope];
-                put_len_header(&mut out, CHILDREN, self.scope_len(run));
-                put_message(&mut out, scope.message);
-                run.iter().for_each(|span| put_bytes_field(&mut out, CHILDREN, span.bytes));
-                put_schema_url(&mut out, scope.schema_url);
-            }
-            put_schema_url(&mut out, resource.schema_url);
+        let mut batch = Batch {
+            tenant: first.tenant.as_str().to_owned(),
+            received_unix_nanos: first.received.0,
+            // A batch has at most 4 GiB, and so fewer spans than that.
+            spans: u32::try_from(spans.len()).unwrap_or(u32::MAX),
+            raw_bytes: planned.raw_bytes as u64,
+            generation: planned.key.generation,
+            fallback: planned.key.fallback,
+            logs: first.signal == Signal::Logs,
+            received_sizes: Some(sizes),
+            ..Batch::default()
+        };
+        let mut definitions = None;
+        if !batch.logs && self.ingest.router.supports_typed_batches() {
+            definitions =
+                Some(self.put_typed(&first.tenant, planned.key.shard, &spans, &mut batch)?);
+        } else {
+            let encoded = otlp::encode(&self.sorter, &spans);
+            batch.raw_bytes = encoded.len() as u64;
+            batch.traces = otlp::compress(&encoded).map_err(encoding_error)?;
         }
-        (out, received_sizes(&spans))
+        drop(uncompressed);
+        let reservation = BatchReservation::new(first, batch.traces.len() + batch.typed.len())?;
+        Ok((batch, definitions, reservation))
     }
 
-    /// The length of the `ResourceSpans` of a run of spans with one resource.
-    fn resource_len(&self, run: &[NumberedSpan<'_>]) -> usize {
-        let scopes = run.chunk_by(|a, b| a.scope == b.scope);
-        let scopes = scopes.map(|run| bytes_field_len(CHILDREN, self.scope_len(run))).sum();
-        self.resources.envelopes[run[0].resource].len_with(scopes)
+    fn put_typed(
+        &self,
+        tenant: &TenantId,
+        shard: u32,
+        spans: &[NumberedSpan<'_>],
+        batch: &mut Batch,
+    ) -> Result<SentDefinitions, PushError> {
+        let IngestContext { types: cache, deps, .. } = self.ingest;
+        let types = cache.get(tenant, &deps.rng, deps.clock.monotonic());
+        let shard = (self.carried == CarriedDefinitions::New).then_some(shard);
+        let typed = types.encode(shard, spans.len(), |encoder| {
+            spans.chunk_by(|a, b| a.scope == b.scope).try_for_each(|run| {
+                let (resource, scope) = (self.sorter.resource(&run[0]), self.sorter.scope(&run[0]));
+                encoder.push_run(resource, scope, run.iter().map(|span| span.bytes))
+            })
+        });
+        let TypedBatch { encoded, epoch, table_bytes } = typed.map_err(encoding_error)?;
+        cache.resize(tenant, &types, table_bytes);
+        (batch.typed, batch.type_epoch) =
+            (encoded.compress().map_err(encoding_error)?.into(), epoch);
+        Ok(SentDefinitions { types, numbers: encoded.definitions })
     }
+}
 
-    /// The length of the `ScopeSpans` of a run of spans with one scope.
-    fn scope_len(&self, run: &[NumberedSpan<'_>]) -> usize {
-        let spans = run.iter().map(|span| bytes_field_len(CHILDREN, span.bytes.len())).sum();
-        self.scopes.envelopes[run[0].scope].len_with(spans)
-    }
+fn encoding_error(error: impl std::fmt::Display) -> PushError {
+    PushError::Internal(format!("cannot encode a batch: {error}"))
 }

@@ -41,6 +41,9 @@ pub trait WriteRouter: Send + Sync + 'static {
         true
     }
 
+    /// Whether all nodes read typed batches.
+    fn supports_typed_batches(&self) -> bool;
+
     /// Whether the cluster was created by a release that refused logs.
     fn predates_logs(&self) -> bool {
         false

@@ -12,15 +12,16 @@ use std::time::Duration;
 use bytes::Bytes;
 use clew_model::inject_bug;
 use clew_proto::shard::v1::{Batch, LogEntry};
-use clew_raft::{Leadership, ShardGroup};
+use clew_raft::{Leadership, LogId, ShardGroup};
 use clew_runtime::{CpuPhase, Deps};
 use parking_lot::Mutex;
 use prost::Message as _;
-use tokio::sync::{Notify, oneshot, watch};
+use tokio::sync::{Mutex as AsyncMutex, Notify, oneshot, watch};
 
 use crate::IngesterError;
 use crate::head::HeadMemory;
 use crate::metrics::IngesterMetrics;
+use crate::type_epoch::{NO_EPOCH, TypeEpoch, TypeEpochs};
 
 /// Log bytes that may be committed and not yet in the head. A read waits for them.
 const APPLY_LAG_BYTES_MAX: usize = 2 << 20;
@@ -48,13 +49,21 @@ struct PendingBatches {
     closed: bool,
 }
 
-/// The log index of an acknowledged batch; errors are shared by all batches of an entry.
-type AppendResult = Result<u64, AppendFailure>;
+/// Where an acknowledged batch is in the log.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct AppendReceipt {
+    pub(crate) index: u64,
+    pub(crate) type_epoch: u64,
+}
+
+/// Errors are shared by all batches of an entry.
+type AppendResult = Result<AppendReceipt, AppendFailure>;
 
 #[derive(Clone)]
 enum AppendFailure {
     Log(clew_raft::RaftGroupError),
     HeadFull { bytes: usize, bytes_max: usize },
+    TypeEpochEnded,
 }
 
 /// How far the log is ahead of the head.
@@ -122,7 +131,7 @@ impl AppendQueue {
     /// Appends one batch; completes when it is committed.
     ///
     /// Dropping the future does not cancel the append.
-    pub(crate) async fn append(&self, batch: Batch) -> Result<u64, IngesterError> {
+    pub(crate) async fn append(&self, batch: Batch) -> Result<AppendReceipt, IngesterError> {
         let committed = {
             let mut waiting = self.waiting.lock();
             if waiting.closed {
@@ -143,7 +152,8 @@ impl AppendQueue {
         };
         self.arrived.notify_one();
         match committed.await {
-            Ok(Ok(index)) => Ok(index),
+            Ok(Ok(receipt)) => Ok(receipt),
+            Ok(Err(AppendFailure::TypeEpochEnded)) => Err(IngesterError::TypeEpochEnded),
             Ok(Err(AppendFailure::Log(error))) => Err(IngesterError::Raft(error)),
             Ok(Err(AppendFailure::HeadFull { bytes, bytes_max })) => {
                 let retry_after = self.retry_after;
@@ -164,13 +174,14 @@ impl AppendQueue {
         &self,
         group: &ShardGroup,
         mut head: ApplyLag,
+        epochs: &AsyncMutex<TypeEpochs>,
         deps: &Deps,
         timeout: Duration,
         metrics: &IngesterMetrics,
     ) {
         loop {
             self.wait_for_head(&mut head).await;
-            let taken = self.take();
+            let mut taken = self.take();
             if taken.is_empty() {
                 if self.waiting.lock().closed {
                     return;
@@ -178,10 +189,18 @@ impl AppendQueue {
                 self.arrived.notified().await;
                 continue;
             }
+            let mut epochs = epochs.lock().await;
+            let term = head.leadership.borrow().term;
+            let epoch = epochs.next(term, taken.iter().map(|(batch, _)| batch));
+            let type_epoch = epoch.map_or(NO_EPOCH, |epoch| epoch.id);
+            refuse_other_epochs(&mut taken, type_epoch);
+            if taken.is_empty() {
+                continue;
+            }
             let (batches, mut callers): (Vec<_>, Vec<_>) = taken.into_iter().unzip();
             inject_bug!("bug::ack_before_commit", {
                 for caller in callers.drain(..) {
-                    let _ = caller.send(Ok(0));
+                    let _ = caller.send(Ok(AppendReceipt::default()));
                 }
                 // The responses go out before the test ends the process.
                 deps.clock.sleep(Duration::from_millis(500)).await;
@@ -191,7 +210,8 @@ impl AppendQueue {
                 None => {
                     let entry = {
                         let _cpu = deps.cpu.measure(CpuPhase::Log);
-                        Bytes::from(LogEntry { batches, flushed: Vec::new() }.encode_to_vec())
+                        let entry = LogEntry { batches, type_epoch, ..LogEntry::default() };
+                        Bytes::from(entry.encode_to_vec())
                     };
                     let bytes = entry.len();
                     metrics.entry_bytes.inc_by(bytes as u64);
@@ -205,7 +225,7 @@ impl AppendQueue {
                     if let Ok(log_id) = &outcome {
                         head.push(log_id.index, bytes);
                     }
-                    outcome.map(|id| id.index).map_err(AppendFailure::Log)
+                    outcome.map_err(AppendFailure::Log).and_then(|log_id| receipt(log_id, epoch))
                 }
             };
             for caller in callers {
@@ -260,10 +280,29 @@ impl AppendQueue {
     }
 }
 
+/// Refuses the batches that need the definitions of another epoch than `type_epoch`.
+fn refuse_other_epochs(taken: &mut Vec<(Batch, oneshot::Sender<AppendResult>)>, type_epoch: u64) {
+    inject_bug!("bug::accept_ended_type_epoch", return);
+    let is_stale = |batch: &Batch| ![NO_EPOCH, type_epoch].contains(&batch.type_epoch);
+    for (_, caller) in taken.extract_if(.., |(batch, _)| is_stale(batch)) {
+        let _ = caller.send(Err(AppendFailure::TypeEpochEnded));
+    }
+}
+
+fn receipt(log_id: LogId, epoch: Option<TypeEpoch>) -> AppendResult {
+    match epoch {
+        Some(epoch) if !epoch.covers(log_id) => Err(AppendFailure::TypeEpochEnded),
+        _ => Ok(AppendReceipt {
+            index: log_id.index,
+            type_epoch: epoch.map_or(NO_EPOCH, |it| it.id),
+        }),
+    }
+}
+
 /// The size of a batch in the queue and in an entry.
 fn batch_bytes(batch: &Batch) -> usize {
     let sizes = batch.received_sizes.as_ref().map_or(0, prost::Message::encoded_len);
-    batch.traces.len() + batch.tenant.len() + sizes + BATCH_OVERHEAD_BYTES
+    batch.traces.len() + batch.typed.len() + batch.tenant.len() + sizes + BATCH_OVERHEAD_BYTES
 }
 
 /// A failpoint at which tests can abort the process. It does nothing unless failpoints are compiled

@@ -22,6 +22,9 @@ pub enum IngesterError {
     /// Too many batches wait for the log.
     #[error("too many batches wait for the log: {bytes} bytes")]
     QueueFull { bytes: usize, retry_after: Duration },
+    /// The batch leaves out definitions that the shard no longer has. The sender sends it again with them.
+    #[error("the batch needs the definitions of a type epoch that has ended")]
+    TypeEpochEnded,
     /// The log or a read did not get through in time; the outcome of an append is unknown.
     #[error("timed out waiting for {0}")]
     TimedOut(&'static str),
@@ -61,7 +64,9 @@ impl IngesterError {
     pub fn kind(&self) -> ErrorKind {
         match self {
             IngesterError::UnknownShard(_) | IngesterError::Upload(_) => ErrorKind::Unavailable,
-            IngesterError::OtherIncarnation(_) => ErrorKind::Conflict,
+            IngesterError::OtherIncarnation(_) | IngesterError::TypeEpochEnded => {
+                ErrorKind::Conflict
+            }
             IngesterError::HeadFull { .. } | IngesterError::QueueFull { .. } => {
                 ErrorKind::Overloaded
             }
@@ -83,6 +88,7 @@ impl IngesterError {
             IngesterError::OtherIncarnation(_) => "other_incarnation",
             IngesterError::HeadFull { .. } => "head_full",
             IngesterError::QueueFull { .. } => "queue_full",
+            IngesterError::TypeEpochEnded => clew_proto::TYPE_EPOCH_ENDED,
             IngesterError::TimedOut(_) => "timed_out",
             IngesterError::Raft(_) => "shard_log",
             IngesterError::Storage(_) => "bucket",

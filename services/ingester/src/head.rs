@@ -13,10 +13,11 @@ mod leases;
 mod memory;
 mod retries;
 mod segment;
+mod type_stores;
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -36,10 +37,12 @@ use self::leases::LeasedSegments;
 pub(crate) use self::memory::HeadMemory;
 use self::retries::RetryFilter;
 pub(crate) use self::segment::{HeadSegment, TenantTable};
+use self::type_stores::TypeStores;
 use crate::metrics::IngesterMetrics;
 use crate::moved::MovedTraceDetector;
 use crate::replay::ReplayFilter;
 use crate::split::RecentFlushes;
+use crate::type_epoch::NO_EPOCH;
 
 /// The unflushed spans of a shard, in segments.
 #[derive(Debug)]
@@ -48,6 +51,11 @@ pub(crate) struct Head {
     /// Held while an entry is applied, so that a segment ends between two entries. Locked before
     /// `segments`.
     current_epoch: Mutex<HeadEpoch>,
+    /// Locked after `current_epoch`.
+    types: Mutex<TypeStores>,
+    /// The epoch and the size of `types`, for those who cannot wait until an entry is applied.
+    type_epoch: AtomicU64,
+    type_bytes: AtomicUsize,
     /// Locked after `segments`.
     leased: Mutex<LeasedSegments>,
     /// Locked last.
@@ -143,6 +151,9 @@ impl Head {
             consumed: watch::Sender::new(0),
             flushed: watch::Sender::new(0),
             current_epoch: Mutex::default(),
+            types: Mutex::default(),
+            type_epoch: AtomicU64::new(NO_EPOCH),
+            type_bytes: AtomicUsize::new(0),
             leased: Mutex::default(),
             arrivals: Mutex::default(),
             retries: Mutex::default(),
@@ -164,6 +175,7 @@ impl Head {
     pub(crate) fn reset(&self, watermark: u64) -> HeadEpoch {
         let mut current_epoch = self.current_epoch.lock();
         current_epoch.0 += 1;
+        self.change_types(|types| *types = TypeStores::default());
         let mut segments = self.segments.write();
         segments.from = watermark;
         segments.sealed.clear();
@@ -176,6 +188,24 @@ impl Head {
         self.consumed.send_replace(watermark);
         self.flushed.send_replace(watermark);
         *current_epoch
+    }
+
+    fn change_types(&self, change: impl FnOnce(&mut TypeStores)) {
+        let mut types = self.types.lock();
+        change(&mut types);
+        self.type_epoch.store(types.epoch().unwrap_or(NO_EPOCH), Ordering::Release);
+        self.type_bytes.store(types.memory_bytes(), Ordering::Relaxed);
+    }
+
+    /// The [type epoch](crate::type_epoch) that the consumed log ends in, if any.
+    pub(crate) fn type_epoch(&self) -> Option<u64> {
+        Some(self.type_epoch.load(Ordering::Acquire)).filter(|epoch| *epoch != NO_EPOCH)
+    }
+
+    /// Whether a replay could begin after the last consumed entry.
+    fn can_end_segment(&self) -> bool {
+        inject_bug!("bug::seal_in_type_epoch", return true);
+        self.type_epoch().is_none()
     }
 
     /// The log index up to which everything is in blocks or here.
@@ -193,8 +223,8 @@ impl Head {
         self.arrivals.lock().report(take, now)
     }
 
-    /// Applies committed entries in order, until the active segment `is_full`, a drain is due to
-    /// end, or the head has left `epoch`. Entries without data only advance the index.
+    /// Applies committed entries in order, until the active segment `is_full` and can end, a type
+    /// epoch has ended, a drain is due to end, or the head has left `epoch`. Entries without data only advance the index.
     pub(crate) fn consume(
         &self,
         epoch: HeadEpoch,
@@ -207,9 +237,12 @@ impl Head {
             if *current_epoch != epoch {
                 return;
             }
+            let could_end = self.can_end_segment();
             let active = self.apply_entry(entry, intake);
             drop(current_epoch);
-            if is_full(&active) || self.is_drain_due(intake.now) {
+            if (self.can_end_segment() && (!could_end || is_full(&active)))
+                || self.is_drain_due(intake.now)
+            {
                 break;
             }
         }
@@ -226,15 +259,18 @@ impl Head {
             let rows_before = active.rows();
             let marks_dropped_logs = self.marks_dropped_logs.load(Ordering::Relaxed);
             let (active, sealed) = (&*active, &*sealed);
-            EntryDestination { head: self, log_id, marks_dropped_logs, active, sealed, intake }
-                .apply(data);
+            let destination =
+                EntryDestination { head: self, log_id, marks_dropped_logs, active, sealed, intake };
+            self.change_types(|types| destination.apply(data, types));
             let rows = active.rows();
             for segment in sealed {
                 segment.close_later_entry(log_id.index, rows - rows_before);
             }
             if rows > 0 {
                 active.close_entry(log_id, intake.now);
-            } else if let Some(newest) = sealed.last().filter(|segment| segment.is_draining()) {
+            } else if let Some(newest) = sealed.last().filter(|segment| segment.is_draining())
+                && self.can_end_segment()
+            {
                 // There is no empty object, so only that segment can free this entry.
                 let mut segments = self.segments.write();
                 newest.close_entry(log_id, intake.now);
@@ -246,7 +282,7 @@ impl Head {
     }
 
     /// Makes everything ready to be flushed. Returns the last entry of the active segment, or `None`
-    /// if that is empty. May block while an entry is applied.
+    /// if that is empty or in a type epoch. May block while an entry is applied.
     pub(crate) fn seal(&self) -> Option<LogId> {
         self.seal_and_drain(None)
     }
@@ -261,7 +297,7 @@ impl Head {
             // A deletion may follow, after which the same spans are new.
             *self.retries.lock() = RetryFilter::default();
         }
-        let through = segments.active.last_entry()?;
+        let through = segments.active.last_entry().filter(|_| self.can_end_segment())?;
         let sealed =
             std::mem::replace(&mut segments.active, Arc::new(HeadSegment::new(through.index)));
         if let Some(limits) = limits {
@@ -401,7 +437,7 @@ impl Head {
 
     /// Updates the budget with the current size of the segments.
     fn charge(&self, segments: &HeadSegments) {
-        let active = segments.active.memory_bytes();
+        let active = segments.active.memory_bytes() + self.type_bytes.load(Ordering::Relaxed);
         self.budget.resize_active(&self.charged_active, active);
         let sealed: usize = segments.sealed.iter().map(|segment| segment.memory_bytes()).sum();
         let bytes = sealed + active;

@@ -14,6 +14,7 @@
 //! - An entry is in exactly one source for a reader that knows the watermark W and the consumed
 //!   index U: in blocks if its index is at or below W, in the head if it lies in (W, U]. Only the spans
 //!   that a draining segment took are in blocks although they lie above W; see [`replay`].
+//! - No entry above a watermark uses the type definitions of one at or below it.
 //! - The log is purged only up to a watermark the catalog has confirmed.
 //! - Segments of the head cover the log without gap or overlap and are dropped oldest first.
 
@@ -44,6 +45,7 @@ mod segment_size;
 mod service;
 mod shard;
 mod split;
+mod type_epoch;
 
 pub use boot::{DISK_ID_FILE, Ingester, IngesterDeps, IngesterHandle};
 pub use config::{FlushConfig, IngesterConfig};

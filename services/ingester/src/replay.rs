@@ -57,7 +57,7 @@ pub(crate) fn flushed_trace_entries(segment: &HeadSegment, bytes_max: usize) -> 
                 through: segment.drained_through(),
                 trace_ids: encode_ids(ids).into(),
             };
-            let encoded = LogEntry { batches: Vec::new(), flushed: vec![list] }.encode_to_vec();
+            let encoded = LogEntry { flushed: vec![list], ..LogEntry::default() }.encode_to_vec();
             match entries.last_mut() {
                 // Concatenating protobuf messages joins their repeated fields.
                 Some(entry) if entry.len() + encoded.len() <= bytes_max => entry.extend(encoded),

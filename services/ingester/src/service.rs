@@ -26,6 +26,7 @@ use crate::hosting::HostedShards;
 use crate::metrics::IngesterMetrics;
 use crate::read::HeadSources;
 use crate::shard::Shard;
+use crate::type_epoch::NO_EPOCH;
 
 /// The gRPC service of an ingester.
 #[derive(Clone)]
@@ -86,12 +87,11 @@ impl ShardServer {
             let appended = self.clock.timeout(timeout, shard.append(batch)).await;
             appended.unwrap_or(Err(IngesterError::TimedOut("the log of the shard")))
         });
-        AppendOutcome {
-            outcome: Some(match appended.await {
-                Ok(index) => append_outcome::Outcome::Index(index),
-                Err(error) => append_outcome::Outcome::Failure(to_append_failure(error)),
-            }),
-        }
+        let (outcome, type_epoch) = match appended.await {
+            Ok(receipt) => (append_outcome::Outcome::Index(receipt.index), receipt.type_epoch),
+            Err(error) => (append_outcome::Outcome::Failure(to_append_failure(error)), NO_EPOCH),
+        };
+        AppendOutcome { outcome: Some(outcome), type_epoch }
     }
 }
 

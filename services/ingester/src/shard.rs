@@ -19,18 +19,19 @@ use clew_ring::ShardId;
 use clew_runtime::{CpuPhase, Deps, RateLimitedLog, StopToken, TaskSpawner};
 use parking_lot::Mutex;
 use prometheus::IntGauge;
-use tokio::sync::{Notify, watch};
+use tokio::sync::{Mutex as AsyncMutex, Notify, watch};
 
 pub(crate) use self::flush_request::FlushDependency;
 use self::flush_request::UploadFailure;
 use self::sealing::{UnflushedSince, is_full};
-use crate::append::{AppendQueue, ApplyLag, crash_point};
+use crate::append::{AppendQueue, AppendReceipt, ApplyLag, crash_point};
 use crate::head::{Head, HeadEpoch, HeadMemory, HeadSegment, IntakeContext};
 use crate::metrics::IngesterMetrics;
 use crate::moved::MapHistoryCache;
 use crate::replay::ReplayFilter;
 use crate::segment_size::SegmentSizeBackoff;
 use crate::split::RecentFlushes;
+use crate::type_epoch::TypeEpochs;
 use crate::{IngesterConfig, IngesterError};
 
 /// Log bytes read at once on the way into the head.
@@ -78,6 +79,7 @@ pub(crate) struct Shard {
     pub(crate) flush_tasks: TaskSpawner,
     budget: Arc<HeadMemory>,
     queue: AppendQueue,
+    type_epochs: AsyncMutex<TypeEpochs>,
     /// Whether this node leads and its head has caught up with the log.
     leading: watch::Sender<bool>,
     /// A random ID that changes whenever the head is rebuilt; never 0 while the head is readable.
@@ -128,8 +130,11 @@ impl Shard {
             config.entry_bytes_max.as_usize(),
             config.retry_after.0,
         );
+        let head = Arc::new(Head::new(budget.clone(), deps.rng.next_u64()));
+        let spans_max = config.flush_limits().spans_max;
         Arc::new(Shard {
-            head: Arc::new(Head::new(budget.clone(), deps.rng.next_u64())),
+            type_epochs: TypeEpochs::new(head.clone(), deps.rng.clone(), spans_max).into(),
+            head,
             recent: Arc::new(RecentFlushes::new(config.trace_horizon.0)),
             log_limiter: RateLimitedLog::new(&deps.clock),
             leading: watch::Sender::new(false),
@@ -160,7 +165,7 @@ impl Shard {
     }
 
     /// Appends one batch to the shard's log; completes when it is committed.
-    pub(crate) async fn append(&self, batch: Batch) -> Result<u64, IngesterError> {
+    pub(crate) async fn append(&self, batch: Batch) -> Result<AppendReceipt, IngesterError> {
         self.check_leads()?;
         let exceeded =
             if batch.logs { self.budget.exceeded_for_logs() } else { self.budget.exceeded() };
@@ -265,7 +270,9 @@ impl Shard {
         let timeout = self.config.append_timeout.0;
         let leadership = self.group.leadership();
         let head = ApplyLag::new(self.head.consumed(), self.budget.clone(), leadership);
-        self.queue.run(&self.group, head, &self.deps, timeout, &self.metrics).await;
+        self.queue
+            .run(&self.group, head, &self.type_epochs, &self.deps, timeout, &self.metrics)
+            .await;
     }
 
     /// Completes once this replica is the leader of its group. Returns false if it stops before.
@@ -367,7 +374,7 @@ impl Shard {
                 self.leading.send_replace(true);
                 self.gauges.leading.set(1);
             }
-            self.seal_if_due();
+            self.seal_if_due().await;
             if let Some(Err(_)) =
                 self.deps.clock.timeout(AGE_CHECK_INTERVAL, committed.changed()).await
             {
@@ -428,7 +435,7 @@ impl Shard {
             }
             self.gauges.consumed.set(as_gauge(*self.head.consumed().borrow()));
             self.metrics.head_bytes.set(i64::try_from(self.budget.used()).unwrap_or(i64::MAX));
-            self.seal_if_due();
+            self.seal_if_due().await;
         }
     }
 

@@ -109,6 +109,10 @@ impl clew_distributor::WriteRouter for ClusterRouter {
         self.topology.borrow().feature_level >= FeatureLevel::DROPPED_LOG_MARKS
     }
 
+    fn supports_typed_batches(&self) -> bool {
+        self.topology.borrow().feature_level >= FeatureLevel::SPAN_TYPES
+    }
+
     fn predates_logs(&self) -> bool {
         let cluster = self.topology.borrow().cluster;
         cluster.is_some_and(|id| id.initial_level().is_none_or(|level| level < FeatureLevel::LOGS))

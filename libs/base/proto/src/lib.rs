@@ -61,3 +61,6 @@ pub mod tempopb {
 
 pub use self::clew::{metastore, query, raft, shard};
 pub use self::opentelemetry::proto::common;
+
+/// The reason of an `AppendFailure` for a batch that has to be sent again with all its definitions.
+pub const TYPE_EPOCH_ENDED: &str = "type_epoch_ended";

@@ -1,5 +1,6 @@
 //! The block format and the indexed table of spans it is written from.
 //!
+//! - [`BatchEncoder`] and [`TypeStore`]: spans on their way through the log, as types and open values.
 //! - [`SpanTable`]: an append-only index of spans in memory, used as a shard leader's head.
 //! - [`write_block`] and [`BlockWriter`]: from tables or merged traces to the bytes of a block.
 //! - [`Block`]: opened from the tail of a block, gives the byte ranges of all other sections and
@@ -37,6 +38,7 @@ mod skip_index;
 mod stored_attribute;
 mod term;
 mod text;
+mod typed_batch;
 mod writer;
 
 pub use columns::quantized_duration::QuantizedDuration;
@@ -84,6 +86,9 @@ pub use skip_index::writer::SkipIndexWriter;
 pub use skip_index::{IndexedBlock, SKIP_INDEX_BLOCKS_MAX, SkipIndexLayout};
 pub use stored_attribute::{StoredAttribute, StoredValueVisitor};
 pub use text::TextPattern;
+pub use typed_batch::{
+    BatchEncoder, DecodedBatch, DefinitionSet, EncodedBatch, SpanEnvelope, TypeStore, TypeTable,
+};
 pub use writer::{
     AttributeKeys, BlockMeta, BlockOptions, BlockWriter, TablePrefix, TraceFlags, write_block,
     write_block_with_logs, write_rollup,

@@ -24,9 +24,11 @@ use clew_model::{TimeInterval, TraceId};
 use hashbrown::HashTable;
 
 use self::batch_layout::ResourceScopeRef;
+pub(crate) use self::batch_layout::read_batch_layout;
 use self::logs::LogAdmission;
 pub use self::read::RowSummary;
 pub(crate) use self::read::TableView;
+use self::span_batch::BatchBody;
 pub use self::span_batch::SpanBatch;
 pub use self::usage::FilteredLogUsage;
 use self::usage::ReceivedRowSizes;
@@ -227,24 +229,37 @@ impl SpanTable {
         let mut chunk = Vec::with_capacity(batch.bytes / 4);
         for span in &batch.spans {
             let row = to_u32(self.rows.len());
-            let mut raw = Cow::Borrowed(&batch.body[span.bytes.clone()]);
-            if let Some(logs) = &mut logs {
-                let Some(admitted) = logs.admit(self, &batch.body[span.bytes.clone()]) else {
-                    continue;
-                };
-                raw = admitted;
-            }
-            let offset = to_u32(chunk.len());
-            let (interner, terms) = (&mut self.interner, &mut self.terms);
-            let view = match &raw {
-                Cow::Borrowed(raw) => interner.add(raw, row, terms, &mut scratch, &mut chunk),
-                // The scratch of the batch can only refer to its bytes.
-                Cow::Owned(raw) => {
-                    interner.add(raw, row, terms, &mut SpanScratch::default(), &mut chunk)
+            let (offset, mut length) = (to_u32(chunk.len()), span.length);
+            let outline = match (batch.body, &mut logs) {
+                (BatchBody::Typed(typed), None) => {
+                    let span = typed.span(span.at);
+                    self.interner.add_typed(span, row, &mut self.terms, &mut scratch, &mut chunk)
                 }
+                (BatchBody::Otlp(body), None) => self.interner.add(
+                    span.bytes(body),
+                    row,
+                    &mut self.terms,
+                    &mut scratch,
+                    &mut chunk,
+                ),
+                (BatchBody::Otlp(body), Some(logs)) => {
+                    let Some(raw) = logs.admit(self, span.bytes(body)) else { continue };
+                    length = raw.len();
+                    let (interner, terms) = (&mut self.interner, &mut self.terms);
+                    match &raw {
+                        Cow::Borrowed(raw) => {
+                            interner.add(raw, row, terms, &mut scratch, &mut chunk)
+                        }
+                        // The scratch of the batch can only refer to its bytes.
+                        Cow::Owned(raw) => {
+                            interner.add(raw, row, terms, &mut SpanScratch::default(), &mut chunk)
+                        }
+                    }
+                }
+                // Carriers are never typed.
+                (BatchBody::Typed(_), Some(_)) => None,
             };
-            let ids = view.and_then(|view| Some((view, view.trace()?, view.span()?)));
-            let Some((view, trace, id)) = ids else {
+            let Some(outline) = outline else {
                 rejected += 1;
                 continue;
             };
@@ -256,9 +271,10 @@ impl SpanTable {
             }
             self.resources.add_row(resource, row);
             self.scopes.add_row(scope, row);
-            let period = view.period();
-            let trace = self.link_to_trace(trace, row, period);
-            if view.parent().is_none() {
+            let (period, ColumnarFields { trace_id, span_id, parent, .. }) =
+                (outline.period(), outline.columnar);
+            let trace = self.link_to_trace(TraceId(trace_id), row, period);
+            if parent.is_none() {
                 self.rootless.remove(&trace);
             }
             let TimeInterval { start, end } = period;
@@ -267,17 +283,17 @@ impl SpanTable {
             self.received.add(row, span, logs.is_some());
             self.row_traces.push(trace);
             self.next_rows.push(NO_ROW);
-            self.metrics_columns.push(period, resource, view.kind, view.status_code);
+            self.metrics_columns.push(period, resource, outline.kind, outline.status);
             self.rows.push(SpanTableRow {
                 period,
-                span_id: id.0,
-                parent_id: view.parent().map_or([0; 8], |parent| parent.0),
-                kind: view.kind,
+                span_id,
+                parent_id: parent.unwrap_or_default(),
+                kind: outline.kind,
                 resource,
                 scope,
                 chunk: to_u32(self.chunks.len()),
                 offset,
-                length: to_u32(raw.len()),
+                length: to_u32(length),
             });
             if logs.is_some() {
                 // The next record is only admitted if it is not a copy of this one.

@@ -46,6 +46,7 @@ use clew_model::wire::put_varint;
 
 pub(crate) use self::all_values::{FieldValueSink, visit_attributes, visit_page_values};
 pub use self::assemble::AttributeSelection;
+pub(crate) use self::assemble::{FieldValueSource, assemble_span};
 pub use self::attribute::PageAttributeReader;
 pub(crate) use self::copy::{CopiedRow, RowCopier};
 pub(crate) use self::decode::PageCursor;
@@ -53,9 +54,12 @@ pub use self::decode::SpanPage;
 pub(crate) use self::interned::{InternedSpan, InternedValue, StoredSpan};
 pub(crate) use self::interner::{SpanInterner, SpanScratch};
 pub use self::scan::PageScanner;
-pub(crate) use self::shapes::{FieldEncoding, SpanShapes};
-pub(crate) use self::shred::ColumnarFields;
+pub(crate) use self::shapes::{
+    ColumnType, FieldEncoding, ShapeField, SpanShapes, SpanShapesBuilder,
+};
+pub(crate) use self::shred::{ColumnarFields, ShreddedSpan, ShreddedValue, SpanOutline};
 pub use self::value_dictionary::ValueDictionary;
+pub(crate) use self::values::PageStreams;
 pub(crate) use self::write::{PageSpan, PageTrace, PagesWriter};
 use crate::encoding::codec::SectionReader;
 use crate::error::BlockError;

@@ -7,13 +7,15 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use axum::body::Body;
 use bytes::Bytes;
+use clew_block::TypeStore;
 use clew_distributor::{
     Distributor, DistributorConfig, DistributorDeps, DistributorHandle, LeaderNode, TenantRates,
     WriteRouter,
 };
 use clew_model::otlp::{ScanLimits, scan};
-use clew_model::{TenantId, TraceId, UnixNanos};
+use clew_model::{ErrorKind, TenantId, TraceId, UnixNanos};
 use clew_net::rpc::{Channel, MESSAGE_BYTES_MAX};
+use clew_proto::TYPE_EPOCH_ENDED;
 use clew_proto::query::v1::{LeafRequest, LeafResponse};
 use clew_proto::shard::v1::shard_service_server::{ShardService, ShardServiceServer};
 use clew_proto::shard::v1::{
@@ -50,6 +52,8 @@ pub(crate) struct StoredBatch {
     pub(crate) tenant: String,
     pub(crate) fallback: bool,
     pub(crate) received: u64,
+    /// The size of its typed form, if it has one.
+    pub(crate) typed_bytes: usize,
     pub(crate) traces: Bytes,
     pub(crate) spans: Vec<(TraceId, Bytes)>,
 }
@@ -79,6 +83,10 @@ struct State {
     stored: Vec<StoredBatch>,
     behaviours: BTreeMap<u32, ShardBehaviour>,
     leaderless: BTreeSet<ShardId>,
+    /// The definitions of the current type epoch, by shard.
+    types: BTreeMap<u32, TypeStore>,
+    ended_type_epochs: u64,
+    predates_types: bool,
 }
 
 impl FakeShards {
@@ -105,6 +113,22 @@ impl FakeShards {
         } else {
             state.leaderless.insert(shard);
         }
+    }
+
+    /// Makes all shards forget their definitions.
+    pub(crate) fn end_type_epoch(&self) {
+        let mut state = self.state.lock();
+        state.types.clear();
+        state.ended_type_epochs += 1;
+    }
+
+    fn type_epoch(&self) -> u64 {
+        self.state.lock().ended_type_epochs + 1
+    }
+
+    /// Puts the cluster at a feature level without typed batches.
+    pub(crate) fn predate_types(&self) {
+        self.state.lock().predates_types = true;
     }
 
     /// Waits until one more append has reached a shard.
@@ -147,10 +171,20 @@ impl FakeShards {
     fn store(&self, request: ShardBatch) -> Result<(), Status> {
         let invalid = |text: &str| Status::invalid_argument(text.to_owned());
         let batch = request.batch.ok_or_else(|| invalid("no batch"))?;
-        let raw = zstd::decode_all(&batch.traces[..]).map_err(|_| invalid("not zstd"))?;
+        if ![0, self.type_epoch()].contains(&batch.type_epoch) {
+            return Err(ServiceError::new(ErrorKind::Conflict, TYPE_EPOCH_ENDED, "ended").into());
+        }
+        let raw = if batch.typed.is_empty() {
+            zstd::decode_all(&batch.traces[..]).map_err(|_| invalid("not zstd"))?
+        } else {
+            let mut state = self.state.lock();
+            let store = state.types.entry(request.shard).or_insert_with(|| TypeStore::new(1));
+            store.decode(&batch.typed).unwrap().to_otlp().unwrap()
+        };
         let raw = Bytes::from(raw);
         let scan = scan(&raw, &ScanLimits::default()).map_err(|e| invalid(&e.to_string()))?;
-        if batch.raw_bytes != raw.len() as u64
+        if batch.raw_bytes < raw.len() as u64
+            || (batch.typed.is_empty() && batch.raw_bytes != raw.len() as u64)
             || batch.spans as usize != scan.spans.len()
             || scan.spans.is_empty()
             || !scan.rejected.is_empty()
@@ -165,6 +199,7 @@ impl FakeShards {
             tenant: batch.tenant,
             fallback: batch.fallback,
             received: batch.received_unix_nanos,
+            typed_bytes: batch.typed.len(),
             traces: raw,
             spans,
         });
@@ -213,6 +248,7 @@ impl ShardService for FakeShardService {
         let appends = batches.into_iter().map(|batch| self.append_one(batch));
         let appended = futures::future::join_all(appends).await;
         let outcomes = appended.into_iter().map(|appended| AppendOutcome {
+            type_epoch: self.0.type_epoch(),
             outcome: Some(match appended {
                 Ok(()) => append_outcome::Outcome::Index(1),
                 Err(status) => append_outcome::Outcome::Failure(to_append_failure(status)),
@@ -262,6 +298,10 @@ impl WriteRouter for FakeRouter {
         // One node for every three shards.
         let node = u64::from(shard.0 / 3);
         (!leaderless).then(|| LeaderNode { node, channel: self.channel.clone() })
+    }
+
+    fn supports_typed_batches(&self) -> bool {
+        !self.shards.state.lock().predates_types
     }
 
     fn rates(&self, tenant: &TenantId) -> TenantRates {

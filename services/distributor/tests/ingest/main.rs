@@ -16,3 +16,4 @@ mod limits;
 mod otlp;
 mod redaction;
 mod routing;
+mod types;

@@ -14,6 +14,7 @@ use clew_rollup::{ServiceIdentity, truncate_text};
 use prost::Message as _;
 use zstd::bulk::Decompressor;
 
+use super::type_stores::TypeStores;
 use super::{Head, HeadSegment, IntakeContext, TenantTable};
 use crate::IngesterError;
 use crate::late::LateSpanDetector;
@@ -47,28 +48,47 @@ pub(super) struct EntryDestination<'a> {
 }
 
 impl EntryDestination<'_> {
-    pub(super) fn apply(&self, data: Bytes) {
+    pub(super) fn apply(&self, data: Bytes, types: &mut TypeStores) {
         let damaged = |reason: String| self.note_damage(&reason);
         match LogEntry::decode(data) {
             Ok(entry) => {
+                types.follow(&entry);
                 for batch in &entry.batches {
-                    self.apply_batch(batch).unwrap_or_else(|error| damaged(error.to_string()));
+                    self.apply_batch(batch, types)
+                        .unwrap_or_else(|error| damaged(error.to_string()));
                 }
             }
             Err(error) => damaged(error.to_string()),
         }
     }
 
-    fn apply_batch(&self, batch: &Batch) -> Result<(), IngesterError> {
+    fn apply_batch(&self, batch: &Batch, types: &mut TypeStores) -> Result<(), IngesterError> {
         let decode = |reason: String| IngesterError::Decode { what: "a batch of the log", reason };
         fail::fail_point!("head::damaged", |_| Err(decode("a test has damaged it".to_owned())));
         let tenant = TenantId::parse(&batch.tenant).map_err(|error| decode(error.to_string()))?;
+        if !batch.typed.is_empty() {
+            return types.with_store(&tenant, self.head.hash_seed, |store| {
+                self.apply_spans(
+                    batch,
+                    &tenant,
+                    SpanBatch::from_typed(&store.decode(&batch.typed)?),
+                )
+            });
+        }
         if batch.raw_bytes > BATCH_BYTES_MAX {
             return Err(decode(format!("{} bytes decompressed", batch.raw_bytes)));
         }
         let capacity = usize::try_from(batch.raw_bytes).unwrap_or(usize::MAX);
         let raw = decompress(&batch.traces, capacity).map_err(|error| decode(error.to_string()))?;
-        let mut spans = SpanBatch::parse(&raw)?;
+        self.apply_spans(batch, &tenant, SpanBatch::parse(&raw)?)
+    }
+
+    fn apply_spans(
+        &self,
+        batch: &Batch,
+        tenant: &TenantId,
+        mut spans: SpanBatch<'_>,
+    ) -> Result<(), IngesterError> {
         if let Some(sizes) = &batch.received_sizes {
             let envelopes =
                 sizes.envelope_spans.iter().copied().zip(sizes.envelope_bytes.iter().copied());
@@ -85,20 +105,20 @@ impl EntryDestination<'_> {
         let push = |segment: &HeadSegment, table: &TenantTable, rows: &SpanBatch<'_>, older| {
             let pushed = match batch.logs {
                 true => self.push_logs(table, rows),
-                false => self.push(&tenant, table, rows, older, batch.fallback),
+                false => self.push(tenant, table, rows, older, batch.fallback),
             };
             segment.record_batch(table, self.log_id.index, self.intake.now);
             pushed
         };
         for (at, segment) in self.sealed.iter().enumerate().filter(|(_, it)| it.is_draining()) {
-            let Some(table) = segment.tenant(&tenant) else { continue };
+            let Some(table) = segment.tenant(tenant) else { continue };
             let own = table.extract_own(&mut spans);
             if !own.is_empty() {
                 push(segment, &table, &own, &self.sealed[..at])?;
             }
         }
         if !spans.is_empty() {
-            let table = self.active.tenant_or_new(&tenant, self.head.hash_seed);
+            let table = self.active.tenant_or_new(tenant, self.head.hash_seed);
             push(self.active, &table, &spans, self.sealed)?;
         }
         Ok(())

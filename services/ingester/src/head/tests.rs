@@ -28,7 +28,7 @@ fn batch_entry(index: u64, tenant: &str, spans: &[(u8, u8)], logs: bool) -> Comm
         logs,
         ..Batch::default()
     };
-    let entry = LogEntry { batches: vec![batch], flushed: Vec::new() };
+    let entry = LogEntry { batches: vec![batch], ..LogEntry::default() };
     CommittedEntry { log_id: log_id(index), data: Some(entry.encode_to_vec().into()) }
 }
 

@@ -99,6 +99,7 @@ impl Shard {
                 continue;
             }
             self.consumed(self.group.read_index().await?).await?;
+            self.consumed(self.end_type_epoch().await?).await?;
             let head = self.head.clone();
             let through = match self.deps.tasks.compute(move || head.seal()).await? {
                 Some(through) => through.index,

@@ -5,9 +5,9 @@ use std::time::Duration;
 use clew_model::inject_bug;
 
 use super::{Shard, as_gauge};
-use crate::FlushConfig;
 use crate::config::SMALL_FLUSH_BYTES;
 use crate::head::{DrainLimits, HeadSegment};
+use crate::{FlushConfig, IngesterError};
 
 /// Maximum number of sealed segments that wait for the bucket before age no longer ends a segment.
 /// While the bucket is down, segments grow rather than pile up.
@@ -41,7 +41,7 @@ impl Shard {
         self.metrics.leased_bytes.set(as_gauge(self.budget.leased() as u64));
     }
 
-    pub(super) fn seal_if_due(&self) {
+    pub(super) async fn seal_if_due(&self) {
         self.update_unflushed_age();
         self.release_segments();
         let active = self.head.active();
@@ -54,10 +54,20 @@ impl Shard {
         let is_memory_full =
             sealed == 0 && (self.budget.exceeded().is_some() || self.head.should_make_room());
         if aged || is_memory_full || is_full(&active, flush) {
+            if let Err(error) = self.end_type_epoch().await {
+                tracing::debug!(shard = self.shard.0, %error, "cannot end the type epoch yet");
+            }
+            // If the head has yet to read the end of the epoch, this happens when it has.
             self.head.seal_and_drain(self.drain_limits(age, flush));
             self.release_segments();
             self.sealed.notify_one();
         }
+    }
+
+    /// See [`TypeEpochs::end`](crate::type_epoch::TypeEpochs::end).
+    pub(super) async fn end_type_epoch(&self) -> Result<u64, IngesterError> {
+        inject_bug!("bug::seal_in_type_epoch", return Ok(0));
+        self.type_epochs.lock().await.end(&self.group, self.config.append_timeout.0).await
     }
 
     /// How long a segment that is sealed at `age` may wait for the rest of its traces.

@@ -14,7 +14,7 @@ use prost::Message;
 fn encode_entry(traces: &[u8], raw_bytes: u64, count: usize) -> Vec<u8> {
     let traces = Bytes::from(zstd::bulk::compress(traces, 1).unwrap());
     let batch = Batch { tenant: "a".to_owned(), raw_bytes, traces, ..Batch::default() };
-    LogEntry { batches: vec![batch; count], flushed: Vec::new() }.encode_to_vec()
+    LogEntry { batches: vec![batch; count], ..LogEntry::default() }.encode_to_vec()
 }
 
 fn good_entry() -> Vec<u8> {

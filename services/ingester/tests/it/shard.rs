@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use clew_block::Block;
+use clew_block::{Block, DefinitionSet, TypeTable};
 use clew_bucket::{Bucket, BucketConfig};
 use clew_catalog::{
     CatalogRequest as _, CatalogState, ClusterId, CommandOutcome, CreateCluster, Incarnation,
@@ -177,12 +177,21 @@ impl RunningIngester {
     }
 
     async fn try_append(&mut self, shard: u32, batch: Batch) -> Result<u64, AppendFailure> {
+        self.append_in_epoch(shard, batch).await.map(|(index, _)| index)
+    }
+
+    /// Returns the log index and the type epoch.
+    async fn append_in_epoch(
+        &mut self,
+        shard: u32,
+        batch: Batch,
+    ) -> Result<(u64, u64), AppendFailure> {
         let batches = vec![ShardBatch { shard, batch: Some(batch) }];
         let request = AppendRequest { batches, patience_millis: 60_000 };
         let outcomes = self.client.append(request).await.unwrap().into_inner().outcomes;
         assert_eq!(outcomes.len(), 1);
-        match outcomes.into_iter().next().unwrap().outcome.unwrap() {
-            append_outcome::Outcome::Index(index) => Ok(index),
+        match outcomes[0].outcome.clone().unwrap() {
+            append_outcome::Outcome::Index(index) => Ok((index, outcomes[0].type_epoch)),
             append_outcome::Outcome::Failure(failure) => Err(failure),
         }
     }
@@ -304,6 +313,48 @@ fn batch(tenant: &str, spans: &[(u8, u8)]) -> Batch {
         traces: Bytes::from(zstd::bulk::compress(&traces, 1).unwrap()),
         generation: 1,
         ..Batch::default()
+    }
+}
+
+/// Sends typed batches as a distributor does.
+struct TypedSender {
+    table: TypeTable,
+    received: DefinitionSet,
+    epoch: u64,
+    refusals: usize,
+}
+
+impl TypedSender {
+    fn new() -> TypedSender {
+        let table = TypeTable::new(1, 1);
+        TypedSender { table, received: DefinitionSet::default(), epoch: 0, refusals: 0 }
+    }
+
+    /// Returns when the head has the span.
+    async fn send(&mut self, running: &mut RunningIngester, trace: u8) {
+        let otlp = zstd::decode_all(&*batch("a", &[(trace, 1)]).traces).unwrap();
+        loop {
+            let encoded = self.table.encode_otlp(&otlp, &self.received).unwrap();
+            let (typed, traces) = (encoded.compress().unwrap().into(), Bytes::new());
+            let batch = Batch { typed, traces, type_epoch: self.epoch, ..batch("a", &[]) };
+            match running.append_in_epoch(0, batch).await {
+                Ok((_, epoch)) => {
+                    self.epoch = epoch;
+                    encoded
+                        .definitions
+                        .iter()
+                        .filter(|_| epoch != 0)
+                        .for_each(|it| self.received.insert(*it));
+                    running.cut("a", running.watermark().1).await;
+                    return;
+                }
+                Err(failure) => {
+                    assert_eq!(failure.reason, clew_proto::TYPE_EPOCH_ENDED);
+                    (self.epoch, self.received) = Default::default();
+                    self.refusals += 1;
+                }
+            }
+        }
     }
 }
 
@@ -521,6 +572,44 @@ async fn filters_that_could_not_be_read_are_read_later() {
     again.append("a", &[(1, 2), (5, 1)]).await;
     assert_eq!(again.split_in_head("a").await, [1], "trace 5 lies here alone");
     again.end().await;
+}
+
+#[tokio::test]
+async fn a_replay_has_the_definitions_of_its_batches() {
+    let mut config = IngesterConfig::default();
+    config.flush.spans_max = 400;
+    let (dir, mut running) = start_with(config.clone()).await;
+    let (mut sender, mut in_epoch) = (TypedSender::new(), Vec::new());
+    for trace in 1..=9 {
+        match trace {
+            4 => running.flush().await,
+            7 => running = start(dir.path(), running.end().await, config.clone()).await,
+            _ => {}
+        }
+        sender.send(&mut running, trace).await;
+        in_epoch.push(sender.epoch != 0);
+    }
+    assert_eq!(in_epoch[..6], [false, true, true, false, true, true]);
+    assert_eq!(sender.refusals, 2, "after the flush, and after the restart");
+    // The new leader ends an epoch that it has not begun.
+    let mut running = start(dir.path(), running.end().await, config).await;
+    running.flush().await;
+    assert_eq!(running.blocks("a").await, Vec::from_iter((1..=9).map(|trace| (trace, 1))));
+    running.end().await;
+}
+
+#[tokio::test]
+async fn a_small_head_of_typed_batches_is_flushed_by_itself() {
+    let mut config = IngesterConfig::default();
+    config.flush.spans_max = 10;
+    let ((_dir, mut running), mut sender) = (start_with(config).await, TypedSender::new());
+    for trace in 1..100 {
+        sender.send(&mut running, trace).await;
+    }
+    running.flush().await;
+    assert!(running.metastore.0.lock().objects().len() >= 5 && sender.refusals >= 5);
+    assert_eq!(running.blocks("a").await, Vec::from_iter((1..100).map(|trace| (trace, 1))));
+    running.end().await;
 }
 
 #[tokio::test]

@@ -49,10 +49,16 @@ pub(crate) fn hash64(seed: u64, bytes: &[u8]) -> u64 {
 /// the hashes of `hashbrown`, its results differ between processes.
 #[inline]
 pub(crate) fn table_hash(seed: u64, bytes: &[u8]) -> u64 {
-    let mut hasher = FoldHasher::with_seed(seed, SharedSeed::global_random());
+    let mut hasher = table_hasher(seed);
     hasher.write(bytes);
     hasher.write_usize(bytes.len());
     hasher.finish()
+}
+
+/// As [`table_hash`], for several numbers.
+#[inline]
+pub(crate) fn table_hasher(seed: u64) -> impl Hasher {
+    FoldHasher::with_seed(seed, SharedSeed::global_random())
 }
 
 #[cfg(test)]

@@ -1,36 +1,60 @@
 //! Divides a `TracesData` into its spans, without reading the spans.
 
 use std::borrow::Cow;
-use std::ops::Range;
 
 use clew_model::otlp::envelope::{CHILDREN, MESSAGE, RESOURCES, SCHEMA_URL};
 use clew_model::otlp::view::messages;
 use clew_model::wire::{ProtobufReader, WireError};
 
+use crate::typed_batch::SpanEnvelope;
+
 /// The resource and scope of a group of spans.
 #[derive(Debug)]
-pub(super) struct ResourceScopeRef<'a> {
+pub(crate) struct ResourceScopeRef<'a> {
     pub(super) resource: Cow<'a, [u8]>,
     pub(super) resource_schema_url: &'a str,
     pub(super) scope: Cow<'a, [u8]>,
     pub(super) scope_schema_url: &'a str,
 }
 
-/// The byte range of a span, and the index of its resource and scope.
+impl ResourceScopeRef<'_> {
+    /// The resource and the scope.
+    pub(crate) fn envelopes(&self) -> [SpanEnvelope<'_>; 2] {
+        [(&self.resource, self.resource_schema_url), (&self.scope, self.scope_schema_url)].map(
+            |(message, schema_url)| SpanEnvelope { message, schema_url: schema_url.as_bytes() },
+        )
+    }
+}
+
+/// Where a span is in its batch, and the index of its resource and scope.
 #[derive(Debug)]
-pub(super) struct BatchedSpan {
-    pub(super) bytes: Range<usize>,
-    pub(super) frame: usize,
+pub(crate) struct BatchedSpan {
+    /// Its offset in OTLP, or its position in a typed batch.
+    pub(super) at: usize,
+    /// Its size as OTLP.
+    pub(super) length: usize,
+    pub(crate) frame: usize,
     /// See [`SpanBatch::set_received_sizes`](super::SpanBatch::set_received_sizes).
     pub(super) envelope_bytes: u32,
     pub(super) record_bytes: u32,
+}
+
+impl BatchedSpan {
+    pub(super) const fn new(at: usize, length: usize, frame: usize) -> BatchedSpan {
+        BatchedSpan { at, length, frame, envelope_bytes: 0, record_bytes: 0 }
+    }
+
+    /// Its bytes in the OTLP of its batch.
+    pub(crate) fn bytes<'a>(&self, body: &'a [u8]) -> &'a [u8] {
+        &body[self.at..][..self.length]
+    }
 }
 
 /// Locates the resources and scopes, and the spans, in an encoded `TracesData`.
 ///
 /// # Errors
 /// [`WireError`] when a message that holds spans is damaged.
-pub(super) fn read_batch_layout(
+pub(crate) fn read_batch_layout(
     body: &[u8],
 ) -> Result<(Vec<ResourceScopeRef<'_>>, Vec<BatchedSpan>), WireError> {
     let (mut frames, mut spans) = (Vec::new(), Vec::new());
@@ -43,8 +67,8 @@ pub(super) fn read_batch_layout(
             let frame = frames.len();
             let spans_before = spans.len();
             for span in messages(raw, CHILDREN) {
-                let bytes = range_in(body, span?);
-                spans.push(BatchedSpan { bytes, frame, envelope_bytes: 0, record_bytes: 0 });
+                let span = span?;
+                spans.push(BatchedSpan::new(offset_in(body, span), span.len(), frame));
             }
             if spans.len() > spans_before {
                 frames.push(ResourceScopeRef {
@@ -76,10 +100,9 @@ fn read_envelope(raw: &[u8]) -> Result<(Cow<'_, [u8]>, &str), WireError> {
     Ok((message, schema_url))
 }
 
-/// Where `part`, a slice of `body`, begins and ends in it.
-fn range_in(body: &[u8], part: &[u8]) -> Range<usize> {
-    let start = part.as_ptr().addr().saturating_sub(body.as_ptr().addr());
-    start..start + part.len()
+/// Where `part`, a slice of `body`, begins in it.
+fn offset_in(body: &[u8], part: &[u8]) -> usize {
+    part.as_ptr().addr().saturating_sub(body.as_ptr().addr())
 }
 
 #[cfg(test)]
@@ -102,7 +125,7 @@ mod tests {
         let resource = nested(&[(3, b"ru"), (2, &scope), (1, b"res")]);
         let body = nested(&[(1, &resource)]);
         let (frames, spans) = read_batch_layout(&body).unwrap();
-        let spans: Vec<_> = spans.iter().map(|span| &body[span.bytes.clone()]).collect();
+        let spans: Vec<_> = spans.iter().map(|span| span.bytes(&body)).collect();
         assert_eq!(spans, [&b"first"[..], b"second"]);
         let frame = &frames[0];
         assert_eq!((&frame.resource[..], frame.resource_schema_url), (&b"res"[..], "ru"));

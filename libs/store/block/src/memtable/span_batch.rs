@@ -1,5 +1,6 @@
 //! A batch of spans on its way into span tables, which can be divided among them by trace.
 
+use std::borrow::Cow;
 use std::rc::Rc;
 
 use clew_model::TraceId;
@@ -9,6 +10,7 @@ use super::batch_layout::{BatchedSpan, ResourceScopeRef, read_batch_layout};
 use super::usage::FilteredLogUsage;
 use crate::encoding::hash::table_hash;
 use crate::error::BlockError;
+use crate::typed_batch::DecodedBatch;
 
 /// Field number of the trace ID in a span.
 const TRACE_ID: u32 = 1;
@@ -16,10 +18,18 @@ const TRACE_ID: u32 = 1;
 /// The encoded size of the trace ID and the span ID, which usually come first in a span.
 const IDS_BYTES: usize = 28;
 
-/// Some or all spans of an encoded `TracesData`, in their order.
+/// What the spans of a batch are read from.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum BatchBody<'a> {
+    /// An encoded `TracesData`.
+    Otlp(&'a [u8]),
+    Typed(&'a DecodedBatch<'a>),
+}
+
+/// Some or all spans of a batch, in their order.
 #[derive(Debug)]
 pub struct SpanBatch<'a> {
-    pub(super) body: &'a [u8],
+    pub(super) body: BatchBody<'a>,
     pub(super) frames: Rc<Vec<ResourceScopeRef<'a>>>,
     pub(super) spans: Vec<BatchedSpan>,
     /// The size of these spans, with their share of resources and scopes.
@@ -33,14 +43,40 @@ impl<'a> SpanBatch<'a> {
     /// [`BlockError::NotOtlp`] when the bytes cannot be split into spans.
     pub fn parse(body: &'a [u8]) -> Result<SpanBatch<'a>, BlockError> {
         let (frames, spans) = read_batch_layout(body)?;
-        Ok(SpanBatch {
-            body,
-            frames: Rc::new(frames),
-            spans,
-            bytes: body.len(),
-            has_received_sizes: false,
-            filtered_logs: Vec::new(),
-        })
+        Ok(SpanBatch::new(BatchBody::Otlp(body), frames, spans, body.len()))
+    }
+
+    /// All spans of a typed batch.
+    pub fn from_typed(batch: &'a DecodedBatch<'a>) -> SpanBatch<'a> {
+        let (mut frames, mut spans, mut bytes) =
+            (Vec::<ResourceScopeRef<'_>>::new(), Vec::new(), 0);
+        for ([(resource, resource_schema_url), (scope, scope_schema_url)], rows) in batch.runs() {
+            let positions = spans.len()..spans.len() + rows;
+            spans.extend(
+                positions.map(|at| BatchedSpan::new(at, batch.span(at).length(), frames.len())),
+            );
+            let is_same = frames.last().is_some_and(|last| std::ptr::eq(&*last.resource, resource));
+            bytes += scope.len() + if is_same { 0 } else { resource.len() };
+            let [resource, scope] = [resource, scope].map(Cow::Borrowed);
+            frames.push(ResourceScopeRef {
+                resource,
+                resource_schema_url,
+                scope,
+                scope_schema_url,
+            });
+        }
+        bytes += otlp_length(&spans);
+        SpanBatch::new(BatchBody::Typed(batch), frames, spans, bytes)
+    }
+
+    fn new(
+        body: BatchBody<'a>,
+        frames: Vec<ResourceScopeRef<'a>>,
+        spans: Vec<BatchedSpan>,
+        bytes: usize,
+    ) -> SpanBatch<'a> {
+        let (frames, filtered_logs) = (Rc::new(frames), Vec::new());
+        SpanBatch { body, frames, spans, bytes, has_received_sizes: false, filtered_logs }
     }
 
     /// Says in which sizes it has arrived, so that it counts as [usage](super::SpanTable::usage).
@@ -72,7 +108,12 @@ impl<'a> SpanBatch<'a> {
     /// Moves the spans of some traces into a batch of their own, without copying them.
     pub fn extract_traces(&mut self, mut is_wanted: impl FnMut(TraceId) -> bool) -> SpanBatch<'a> {
         let body = self.body;
-        self.extract(|span| trace_id(&body[span.bytes.clone()]).is_some_and(&mut is_wanted))
+        let trace_id = |span: &BatchedSpan| match body {
+            // If the field is repeated, the last one counts, as protobuf requires.
+            BatchBody::Otlp(body) => TraceId::from_wire(last_field(span.bytes(body), TRACE_ID)),
+            BatchBody::Typed(batch) => Some(TraceId(batch.span(span.at).trace_id())),
+        };
+        self.extract(|span| trace_id(span).is_some_and(&mut is_wanted))
     }
 
     /// Removes spans by their fingerprints, and returns how many. A fingerprint covers the tenant and
@@ -89,10 +130,16 @@ impl<'a> SpanBatch<'a> {
             [&*frame.resource, &*frame.scope].into_iter().chain(urls).fold(seed, table_hash)
         }));
         let fingerprints = Vec::from_iter(self.spans.iter().map(|span| {
-            let bytes = &body[span.bytes.clone()];
             // With 64 bits, a large cluster would have a collision about once a year.
-            let ids = table_hash(seed, bytes.get(..IDS_BYTES).unwrap_or(bytes));
-            u128::from(ids) << 64 | u128::from(table_hash(frames[span.frame], bytes))
+            let [ids, all] = match body {
+                BatchBody::Otlp(body) => {
+                    let bytes = span.bytes(body);
+                    let ids = bytes.get(..IDS_BYTES).unwrap_or(bytes);
+                    [table_hash(seed, ids), table_hash(frames[span.frame], bytes)]
+                }
+                BatchBody::Typed(batch) => batch.span(span.at).hashes(seed, frames[span.frame]),
+            };
+            u128::from(ids) << 64 | u128::from(all)
         }));
         // In a loop of their own, the cache misses of several lookups overlap.
         let mut verdicts = Vec::from_iter(fingerprints.into_iter().map(is_removed)).into_iter();
@@ -100,10 +147,9 @@ impl<'a> SpanBatch<'a> {
     }
 
     fn extract(&mut self, is_moved: impl FnMut(&mut BatchedSpan) -> bool) -> SpanBatch<'a> {
-        let size = |spans: &[BatchedSpan]| spans.iter().map(|span| span.bytes.len()).sum::<usize>();
-        let total = size(&self.spans);
+        let total = otlp_length(&self.spans);
         let spans: Vec<_> = self.spans.extract_if(.., is_moved).collect();
-        let bytes = self.bytes.saturating_mul(size(&spans)) / total.max(1);
+        let bytes = self.bytes.saturating_mul(otlp_length(&spans)) / total.max(1);
         self.bytes -= bytes;
         let filtered_logs =
             if self.is_empty() { std::mem::take(&mut self.filtered_logs) } else { Vec::new() };
@@ -111,7 +157,6 @@ impl<'a> SpanBatch<'a> {
     }
 }
 
-/// If the field is repeated, the last one counts, as protobuf requires.
-fn trace_id(span: &[u8]) -> Option<TraceId> {
-    TraceId::from_wire(last_field(span, TRACE_ID))
+fn otlp_length(spans: &[BatchedSpan]) -> usize {
+    spans.iter().map(|span| span.length).sum()
 }

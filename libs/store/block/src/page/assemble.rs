@@ -43,7 +43,7 @@ pub(super) struct PageTraceRows {
 }
 
 /// A byte string that may not be contiguous in memory.
-pub(super) trait ByteString {
+pub(crate) trait ByteString {
     fn length(&self) -> usize;
 
     fn append_to(&self, out: &mut Vec<u8>);
@@ -56,7 +56,7 @@ pub(super) trait ByteString {
 }
 
 /// Yields the values of a span, in the order of its shape's fields.
-pub(super) trait FieldValueSource {
+pub(crate) trait FieldValueSource {
     type String: ByteString;
 
     fn next_string(&mut self, field: u32) -> Result<Self::String, BlockError>;
@@ -157,7 +157,7 @@ impl<'a> FieldValueSource for ColumnCursors<'a> {
 }
 
 /// Appends the span whose shape has the fields `steps`.
-pub(super) fn assemble_span(
+pub(crate) fn assemble_span(
     out: &mut Vec<u8>,
     steps: &[u32],
     fields: &[ShapeField],

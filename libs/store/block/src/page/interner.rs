@@ -4,18 +4,21 @@
 //! A span that cannot be indexed from its shredded fields is kept as OTLP. That takes an unusual
 //! encoding, missing times, or more shapes than a table can have.
 
-use clew_model::otlp::SpanView;
+mod type_cache;
+
 use clew_model::otlp::view::is_utf8;
 
+use self::type_cache::TypeCache;
 use super::interned::{InternedValue, put_encoded, put_shape};
-use super::shapes::{FieldEncoding, SpanShapes, SpanShapesBuilder};
-use super::shred::{ColumnarFields, ShreddedSpan, ShreddedValue};
+use super::shapes::{ColumnType, FieldEncoding, SpanShapes, SpanShapesBuilder};
+use super::shred::{ColumnarFields, ShreddedSpan, ShreddedValue, SpanOutline};
 use crate::encoding::codec::to_u32;
 use crate::term::extract::{
     KeyPredictor, StandaloneFieldTerm, TermExtractor, index_columns, index_span, weight_term,
 };
-use crate::term::store::{KeyOrdinal, TermStore};
-use crate::term::{TermBytes, code, intrinsic, kind_byte, status_byte, text_term};
+use crate::term::store::{KeyOrdinal, TermOrdinal, TermStore};
+use crate::term::{TermBytes, code, intrinsic, text_term};
+use crate::typed_batch::{TypedSpan, TypedValue};
 
 /// The shapes of a span table, and how their fields are indexed.
 #[derive(Debug)]
@@ -26,6 +29,7 @@ pub(crate) struct SpanInterner {
     /// By the ordinal of the shape.
     is_plain: Vec<bool>,
     predictor: KeyPredictor,
+    types: TypeCache,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -39,7 +43,19 @@ struct IndexedField {
 #[derive(Debug, Default)]
 pub(crate) struct SpanScratch<'a> {
     shredded: ShreddedSpan<'a>,
+    values: Vec<IncomingValue<'a>>,
     extracted: TermExtractor<'a>,
+}
+
+/// The value of one field of a span that is being added.
+#[derive(Debug, Clone, Copy)]
+enum IncomingValue<'a> {
+    Empty,
+    Int(i64),
+    /// With its ordinal if it is a constant of a typed batch.
+    Bytes(&'a [u8], Option<u32>),
+    /// A constant that was checked and interned for an earlier span.
+    Term(TermOrdinal),
 }
 
 impl SpanInterner {
@@ -50,6 +66,7 @@ impl SpanInterner {
             fields: Vec::new(),
             is_plain: Vec::new(),
             predictor: KeyPredictor::default(),
+            types: TypeCache::default(),
         }
     }
 
@@ -63,55 +80,109 @@ impl SpanInterner {
         terms: &mut TermStore,
         scratch: &mut SpanScratch<'a>,
         out: &mut Vec<u8>,
-    ) -> Option<SpanView<'a>> {
-        // Unlike `parse`, this is inlined, which saves copying the view.
-        let view = SpanView::parse_with(raw, |_| Ok(())).ok()?;
-        let period = view.period();
-        let columnar = ColumnarFields {
-            trace_id: view.trace()?.0,
-            span_id: view.span()?.0,
-            parent: view.parent().map(|parent| parent.0),
-            start: period.start,
-            end: period.end,
-            kind: kind_byte(view.kind),
-            status: status_byte(view.status_code),
-        };
+    ) -> Option<SpanOutline> {
+        let outline = SpanOutline::parse(raw)?;
         // A block gives a span without times those of its trace, which changes its shape.
-        if period.is_known()
-            && let Some(shape) = self.shred(raw, &columnar, terms, scratch)
+        if outline.period().is_known()
+            && let Some(shape) = self.shred(raw, &outline.columnar, terms, scratch)
+            && self.check_values(shape, terms, scratch).is_some()
         {
-            put_shape(out, shape);
-            self.put_values(&scratch.shredded, row, terms, out);
-            scratch.extracted.apply(terms, row);
-            index_columns(terms, (columnar.status, columnar.kind, columnar.parent.is_none()), row);
+            self.put_span(shape, &outline.columnar, row, terms, scratch, out);
         } else {
             index_span(terms, &mut self.predictor, &mut scratch.extracted, raw, row, |_| true)
                 .ok()?;
             put_encoded(out, raw);
         }
-        Some(view)
+        Some(outline)
     }
 
-    /// Shreds a span and does the part of indexing that can fail. Returns its shape, unless it has to
-    /// be kept as OTLP.
+    /// As [`SpanInterner::add`], for a span of a typed batch.
+    #[inline]
+    pub(crate) fn add_typed<'a>(
+        &mut self,
+        span: TypedSpan<'a>,
+        row: u32,
+        terms: &mut TermStore,
+        scratch: &mut SpanScratch<'a>,
+        out: &mut Vec<u8>,
+    ) -> Option<SpanOutline> {
+        let outline = span.outline();
+        if outline.period().is_known()
+            && let Some(shape) = self.read_typed(span, terms, scratch)
+            && self.check_values(shape, terms, scratch).is_some()
+        {
+            self.put_span(shape, &outline.columnar, row, terms, scratch, out);
+            return Some(outline);
+        }
+        let raw = span.to_otlp().filter(|raw| raw.len() == span.length())?;
+        self.add(&raw, row, terms, &mut SpanScratch::default(), out)
+    }
+
+    /// Puts the values of a span into the scratch, and returns its shape, unless it has to be kept as OTLP.
     #[inline]
     fn shred<'a>(
         &mut self,
         raw: &'a [u8],
         columnar: &ColumnarFields,
         terms: &mut TermStore,
-        SpanScratch { shredded, extracted }: &mut SpanScratch<'a>,
+        SpanScratch { shredded, values, .. }: &mut SpanScratch<'a>,
     ) -> Option<u32> {
         let shape = shredded.shred(&mut self.shapes, raw, columnar).ok()??;
+        values.clear();
+        values.extend(shredded.items.iter().map(|value| match *value {
+            ShreddedValue::Empty => IncomingValue::Empty,
+            ShreddedValue::Int(number) => IncomingValue::Int(number),
+            ShreddedValue::Bytes(bytes) => IncomingValue::Bytes(bytes, None),
+        }));
+        self.is_plain(shape, terms).then_some(shape)
+    }
+
+    /// As [`SpanInterner::shred`], for a span that its sender has shredded.
+    #[inline]
+    fn read_typed<'a>(
+        &mut self,
+        span: TypedSpan<'a>,
+        terms: &mut TermStore,
+        SpanScratch { values, .. }: &mut SpanScratch<'a>,
+    ) -> Option<u32> {
+        let shape = self.types.shape(span, &mut self.shapes)?;
+        self.is_plain(shape, terms).then_some(())?;
+        let (steps, mut typed) = (self.shapes.shapes().shape(shape)?, span.values());
+        values.clear();
+        for step in steps {
+            let has_value = self.fields[*step as usize].encoding.column_type() != ColumnType::Empty;
+            values.push(match if has_value { typed.next() } else { None } {
+                None => IncomingValue::Empty,
+                Some(TypedValue::Number(number)) => IncomingValue::Int(number),
+                Some(TypedValue::Text(bytes)) => IncomingValue::Bytes(bytes, None),
+                Some(TypedValue::Constant(ordinal)) => match self.types.term(ordinal, *step) {
+                    Some(term) => IncomingValue::Term(term),
+                    None => IncomingValue::Bytes(span.constant(ordinal), Some(ordinal)),
+                },
+            });
+        }
+        Some(shape)
+    }
+
+    #[inline]
+    fn is_plain(&mut self, shape: u32, terms: &mut TermStore) -> bool {
         if self.is_plain.len() <= shape as usize {
             self.register_new_shapes(terms);
         }
-        if !self.is_plain[shape as usize] {
-            return None;
-        }
+        self.is_plain[shape as usize]
+    }
+
+    /// Does the part of indexing that can fail. `None` if the span has to be kept as OTLP.
+    #[inline]
+    fn check_values(
+        &mut self,
+        shape: u32,
+        terms: &mut TermStore,
+        SpanScratch { values, extracted, .. }: &mut SpanScratch<'_>,
+    ) -> Option<()> {
         extracted.clear();
-        for (step, value) in shredded.steps.iter().zip(&shredded.items) {
-            let ShreddedValue::Bytes(value) = *value else { continue };
+        for (step, value) in self.shapes.shapes().shape(shape)?.iter().zip(values) {
+            let IncomingValue::Bytes(value, _) = *value else { continue };
             let IndexedField { encoding, key } = self.fields[*step as usize];
             match encoding {
                 FieldEncoding::Other => extracted.read_value(key, value).ok()?,
@@ -125,7 +196,7 @@ impl SpanInterner {
                 _ => is_utf8(value).then_some(())?,
             }
         }
-        Some(shape)
+        Some(())
     }
 
     #[cold]
@@ -141,31 +212,45 @@ impl SpanInterner {
         }
     }
 
-    /// Appends the values of a span, and indexes those that are scalars.
+    /// Appends and indexes the span in the scratch, whose values are checked.
     #[inline]
-    fn put_values(
-        &self,
-        shredded: &ShreddedSpan<'_>,
+    fn put_span(
+        &mut self,
+        shape: u32,
+        columnar: &ColumnarFields,
         row: u32,
         terms: &mut TermStore,
+        SpanScratch { values, extracted, .. }: &mut SpanScratch<'_>,
         out: &mut Vec<u8>,
     ) {
+        put_shape(out, shape);
         let (mut has_name, mut event_has_name) = (false, false);
-        for (step, value) in shredded.steps.iter().zip(&shredded.items) {
+        for (step, value) in
+            self.shapes.shapes().shape(shape).unwrap_or_default().iter().zip(values)
+        {
             let IndexedField { encoding, key } = self.fields[*step as usize];
+            has_name |= encoding == FieldEncoding::Name;
+            event_has_name |= encoding == FieldEncoding::EventName;
             match *value {
-                ShreddedValue::Bytes(bytes) => {
-                    has_name |= encoding == FieldEncoding::Name;
-                    event_has_name |= encoding == FieldEncoding::EventName;
-                    index_string(terms, encoding, key, bytes, row).put(out);
+                IncomingValue::Term(term) => {
+                    terms.add_key_row(key, row);
+                    terms.add_term_row(term, row);
+                    InternedValue::Term(term).put(out);
                 }
-                ShreddedValue::Int(number) => {
+                IncomingValue::Bytes(bytes, constant) => {
+                    let interned = index_string(terms, encoding, key, bytes, row);
+                    if let (InternedValue::Term(term), Some(constant)) = (interned, constant) {
+                        self.types.set_term(constant, *step, term);
+                    }
+                    interned.put(out);
+                }
+                IncomingValue::Int(number) => {
                     if matches!(encoding, FieldEncoding::Int | FieldEncoding::Double) {
                         terms.add_scalar(key, encoding.number_term(number), row);
                     }
                     InternedValue::Int(number).put(out);
                 }
-                ShreddedValue::Empty => match encoding {
+                IncomingValue::Empty => match encoding {
                     FieldEncoding::True | FieldEncoding::False => {
                         let truth = TermBytes::Byte(u8::from(encoding == FieldEncoding::True));
                         terms.add_scalar(key, (code::BOOL, truth), row);
@@ -180,6 +265,8 @@ impl SpanInterner {
         if !has_name {
             terms.add_scalar(intrinsic::NAME, text_term(b""), row);
         }
+        extracted.apply(terms, row);
+        index_columns(terms, (columnar.status, columnar.kind, columnar.parent.is_none()), row);
     }
 
     pub(crate) fn shapes(&self) -> &SpanShapes {
@@ -191,6 +278,7 @@ impl SpanInterner {
         self.shapes.memory_bytes()
             + self.fields.capacity() * size_of::<IndexedField>()
             + self.is_plain.capacity()
+            + self.types.memory_bytes()
     }
 }
 

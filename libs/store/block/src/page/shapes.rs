@@ -129,7 +129,7 @@ impl FieldEncoding {
         FieldEncoding::EventEnd,
     ];
 
-    fn from_code(code: u8) -> Option<FieldEncoding> {
+    pub(crate) fn from_code(code: u8) -> Option<FieldEncoding> {
         FieldEncoding::ALL.get(usize::from(code)).copied()
     }
 

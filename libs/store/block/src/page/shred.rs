@@ -4,10 +4,13 @@
 //! size, the members of a message in the usual order); anything else is kept as raw bytes. Since
 //! the canonical encoding of given members has a known length, comparing lengths is enough.
 
+use clew_model::TimeInterval;
+use clew_model::otlp::SpanView;
 use clew_model::otlp::view::{ScalarValueView, parse_short_key_value, parse_short_scalar};
 use clew_model::wire::{ProtobufReader, WireError, WireValue, bytes_field_len, varint_len};
 
 use super::shapes::{FieldEncoding, SpanShapesBuilder};
+use crate::term::{kind_byte, status_byte};
 
 /// The fields of a span that the columns section stores, and that the page therefore omits.
 #[derive(Debug, Clone, Copy)]
@@ -21,6 +24,39 @@ pub(crate) struct ColumnarFields {
     pub(crate) end: u64,
     pub(crate) kind: u8,
     pub(crate) status: u8,
+}
+
+/// What a span table needs to know of a span apart from its values.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct SpanOutline {
+    /// With the ID of the parent, wherever that is.
+    pub(crate) columnar: ColumnarFields,
+    pub(crate) kind: i32,
+    pub(crate) status: i32,
+}
+
+impl SpanOutline {
+    /// `None` if the span is damaged or lacks an ID.
+    #[inline]
+    pub(crate) fn parse(raw: &[u8]) -> Option<SpanOutline> {
+        // Unlike `parse`, this is inlined, which saves copying the view.
+        let view = SpanView::parse_with(raw, |_| Ok(())).ok()?;
+        let period = view.period();
+        let columnar = ColumnarFields {
+            trace_id: view.trace()?.0,
+            span_id: view.span()?.0,
+            parent: view.parent().map(|parent| parent.0),
+            start: period.start,
+            end: period.end,
+            kind: kind_byte(view.kind),
+            status: status_byte(view.status_code),
+        };
+        Some(SpanOutline { columnar, kind: view.kind, status: view.status_code })
+    }
+
+    pub(crate) const fn period(&self) -> TimeInterval {
+        TimeInterval { start: self.columnar.start, end: self.columnar.end }
+    }
 }
 
 /// The value of one field.

@@ -11,6 +11,7 @@ use proptest::sample::select;
 use crate::naive::merged;
 use crate::round_trip::{OPTIONS, build_table, flush, open, write_traces};
 use crate::spans::{AttributeValue, attribute_field, bare_traces_data, bytes_field, message};
+use crate::typed_batch::build_typed_table;
 
 fn varint_field(number: u32, value: u64) -> Vec<u8> {
     message(|out| put_varint_field(out, number, value))
@@ -84,7 +85,10 @@ fn flush_spans(spans: &[Vec<u8>], options: &BlockOptions) -> Bytes {
     for (row, span) in (0..).zip(spans) {
         assert_eq!(table.span(row).unwrap().bytes, *span);
     }
-    flush(&table, options)
+    let block = flush(&table, options);
+    let typed = build_typed_table(&Vec::from_iter(spans.chunks(5_000).map(bare_traces_data)));
+    assert!(flush(&typed, options) == block, "typed batches give another block");
+    block
 }
 
 proptest! {

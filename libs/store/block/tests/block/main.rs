@@ -14,5 +14,6 @@ mod resources;
 mod round_trip;
 mod spans;
 mod text;
+mod typed_batch;
 mod types;
 mod value_index;

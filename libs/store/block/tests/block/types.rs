@@ -28,7 +28,7 @@ fn options(span_types: bool) -> BlockOptions {
 }
 
 /// A request with so many spans, which `describe` gives their names and attributes.
-fn request(spans: u64, describe: impl Fn(&mut SpanWriter, u64)) -> Bytes {
+pub(crate) fn request(spans: u64, describe: impl Fn(&mut SpanWriter, u64)) -> Bytes {
     let id = |number: u64| fmix64(number + 1).to_be_bytes();
     let span = |number: u64| {
         let (trace, position) = (number / SPANS_PER_TRACE, number % SPANS_PER_TRACE);
@@ -48,7 +48,7 @@ fn route(number: u64) -> u64 {
 }
 
 /// Most values follow from the name. The statement is long, and differs in an ID.
-fn shop_span(span: &mut SpanWriter, number: u64) {
+pub(crate) fn shop_span(span: &mut SpanWriter, number: u64) {
     let (route, user) = (route(number), fmix64(number / SPANS_PER_TRACE) % USERS);
     let columns = Vec::from_iter((0..40).map(|it| format!("c{:x}", fmix64(route + it) >> 40)));
     span.name(format!("GET /{route}"))
@@ -130,10 +130,11 @@ fn a_term_outside_of_types_does_not_read_them() {
     assert!(rows >= SPANS_PER_TRACE && !parts.contains(&IndexPart::RowTypes), "{rows}, {parts:?}");
 }
 
-#[test]
-fn spans_that_repeat_nothing_take_hardly_more_room() {
-    type Describe = fn(&mut SpanWriter, u64);
-    let cases: [(&str, u64, Describe); 5] = [
+type Describe = fn(&mut SpanWriter, u64);
+
+/// What is unique, how many spans to test that with, and how to write them.
+pub(crate) fn spans_that_repeat_nothing() -> [(&'static str, u64, Describe); 5] {
+    [
         ("names", 5_000, |span, n| _ = span.name(format!("job {:x}", fmix64(n)))),
         ("keys", 5_000, |span, n| _ = span.attribute(format!("key.{n}"), "value")),
         ("numbers", 5_000, |span, n| {
@@ -151,7 +152,12 @@ fn spans_that_repeat_nothing_take_hardly_more_room() {
                 );
             }
         }),
-    ];
+    ]
+}
+
+#[test]
+fn spans_that_repeat_nothing_take_hardly_more_room() {
+    let cases = spans_that_repeat_nothing();
     for (name, spans, describe) in cases {
         let request = request(spans, describe);
         let table = build_table(std::slice::from_ref(&request));
