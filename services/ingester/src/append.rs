@@ -23,8 +23,9 @@ use crate::head::HeadMemory;
 use crate::metrics::IngesterMetrics;
 use crate::type_epoch::{NO_EPOCH, TypeEpoch, TypeEpochs};
 
-/// Log bytes that may be committed and not yet in the head. A read waits for them.
-const APPLY_LAG_BYTES_MAX: usize = 2 << 20;
+/// Log bytes that may be committed and not yet in the head. A read waits for them, and a full segment still
+/// takes them, because they come before the end of its type epoch.
+const APPLY_LAG_BYTES_MAX: usize = 1 << 20;
 
 /// The maximum decompressed size of an entry, unless a single batch is larger, because the head
 /// applies an entry as a whole.

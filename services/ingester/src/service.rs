@@ -68,7 +68,8 @@ impl ShardServer {
         let started = self.clock.monotonic();
         let result = work.await;
         let outcome = match &result {
-            Ok(_) => "ok",
+            // Each epoch ends with refusals, and their batches come again at once.
+            Ok(_) | Err(IngesterError::TypeEpochEnded) => "ok",
             Err(error) => error.kind().as_str(),
         };
         let taken = self.clock.monotonic().saturating_sub(started);
