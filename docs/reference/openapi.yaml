@@ -9,8 +9,8 @@ info:
     the ports of Jaeger and Zipkin are not described here.
 
     **Access control** is off by default. When it is on, `x-permission` of each operation says what it needs:
-    `write`, `read`, `delete`, `monitor` or `operate` (which includes `monitor`); `authenticated` for any valid
-    credentials; or `none`. With `access.anonymous_status`, the operations that need `monitor` are open to everybody.
+    `write`, `read`, `delete`, `monitor`, `mute`, `annotate` or `operate` (which includes the three before it);
+    `authenticated` for any valid credentials; or `none`. With `access.anonymous_status`, the operations that need `monitor` are open to everybody.
 
     **Tenants.** With `multitenancy_enabled`, `X-Scope-OrgID` names the tenant.
 
@@ -34,6 +34,7 @@ tags:
   - {name: Prometheus, description: Span metrics and SLOs through the HTTP API of Prometheus.}
   - {name: Incidents, description: The faults that Clew has noticed.}
   - {name: SLOs, description: Service level objectives.}
+  - {name: Documents, description: "Alert rules, boards and markers, and the versions of these and of SLOs."}
   - {name: Data, description: Sampling and deletion.}
   - {name: Status, description: The process and the cluster.}
   - {name: UI, description: The web UI.}
@@ -651,6 +652,83 @@ paths:
         default: {$ref: "#/components/responses/Error"}
 
   # Begin of the paths that `make generate` writes from libs/base/api.
+  /api/alert-rules:
+    get:
+      operationId: "listAlertRules"
+      summary: "Get the state of all alert rules"
+      description: ""
+      tags: ["Documents"]
+      x-permission: "read"
+      parameters:
+        - {"$ref":"#/components/parameters/Tenant"}
+        - {"$ref":"#/components/parameters/AllowPartial"}
+        - {"$ref":"#/components/parameters/MaxAge"}
+        - {"$ref":"#/components/parameters/MaxAgeHeader"}
+        - {"name":"name","in":"query","required":false,"description":"Only the rule with this name.","schema":{"type":"string"}}
+      responses:
+        "200": {"description":"The rules, those that need attention first.","headers":{"X-Clew-Partial":{"$ref":"#/components/headers/Partial"},"X-Clew-Complete-Until":{"$ref":"#/components/headers/CompleteUntil"}},"content":{"application/json":{"schema":{"$ref":"#/components/schemas/AlertRulesResponse"}}}}
+        "400": {"$ref":"#/components/responses/BadRequest"}
+        "401": {"$ref":"#/components/responses/Unauthorized"}
+        "403": {"$ref":"#/components/responses/Forbidden"}
+        "429": {"$ref":"#/components/responses/TooManyRequests"}
+        "503": {"$ref":"#/components/responses/Unavailable"}
+        default: {"$ref":"#/components/responses/Error"}
+  /api/alert-rule-preview:
+    get:
+      operationId: "previewAlertRule"
+      summary: "Show when an alert rule would have fired in the last day, without saving it"
+      description: "The preview evaluates the query once per window, and a rule does so once a minute. So a rule may also fire for a peak that the preview divides between two windows."
+      tags: ["Documents"]
+      x-permission: "read"
+      parameters:
+        - {"$ref":"#/components/parameters/Tenant"}
+        - {"$ref":"#/components/parameters/AllowPartial"}
+        - {"$ref":"#/components/parameters/MaxAge"}
+        - {"$ref":"#/components/parameters/MaxAgeHeader"}
+        - {"name":"query","in":"query","required":true,"description":"A TraceQL metrics query.","schema":{"type":"string"}}
+        - {"name":"window","in":"query","required":false,"description":"By default, `5m`.","schema":{"type":"string"}}
+        - {"name":"for","in":"query","required":false,"description":"By default, `0m`.","schema":{"type":"string"}}
+        - {"name":"environment","in":"query","required":false,"description":"Only this deployment environment. `<none>` selects the services without one.","schema":{"type":"string"}}
+        - {"name":"namespace","in":"query","required":false,"description":"Only this `service.namespace`. `<none>` selects the services without one.","schema":{"type":"string"}}
+      responses:
+        "200": {"description":"The times at which the rule would have fired.","headers":{"X-Clew-Partial":{"$ref":"#/components/headers/Partial"},"X-Clew-Complete-Until":{"$ref":"#/components/headers/CompleteUntil"}},"content":{"application/json":{"schema":{"$ref":"#/components/schemas/AlertRulePreview"}}}}
+        "400": {"$ref":"#/components/responses/BadRequest"}
+        "401": {"$ref":"#/components/responses/Unauthorized"}
+        "403": {"$ref":"#/components/responses/Forbidden"}
+        "429": {"$ref":"#/components/responses/TooManyRequests"}
+        "503": {"$ref":"#/components/responses/Unavailable"}
+        default: {"$ref":"#/components/responses/Error"}
+  /api/release-check:
+    get:
+      operationId: "checkRelease"
+      summary: "Check whether a version is worse than another"
+      description: "It compares the errors and the latency of each operation that both versions have served: at the same time if they run side by side, and otherwise one after the other."
+      tags: ["Metrics"]
+      x-permission: "read"
+      parameters:
+        - {"$ref":"#/components/parameters/Tenant"}
+        - {"$ref":"#/components/parameters/AllowPartial"}
+        - {"$ref":"#/components/parameters/MaxAge"}
+        - {"$ref":"#/components/parameters/MaxAgeHeader"}
+        - {"name":"service","in":"query","required":true,"description":"The name of the service.","schema":{"type":"string"}}
+        - {"name":"version","in":"query","required":true,"description":"The version to check. It must have requests in the time range.","schema":{"type":"string"}}
+        - {"name":"against","in":"query","required":false,"description":"The version to compare with; by default, the one that it has replaced, or else the busiest other one.","schema":{"type":"string"}}
+        - {"name":"requests_min","in":"query","required":false,"description":"To pass, both versions need so many requests to the same operations. By default, 100.","schema":{"type":"integer","format":"int64","minimum":0}}
+        - {"name":"start","in":"query","required":false,"description":"The start of the time range; by default, an hour before its end.","schema":{"$ref":"#/components/schemas/Time"}}
+        - {"name":"end","in":"query","required":false,"description":"The end of the time range; by default, now.","schema":{"$ref":"#/components/schemas/Time"}}
+        - {"name":"since","in":"query","required":false,"description":"The length: from `start`, or else up to `end` or now. It is ignored if both ends are given.","schema":{"type":"string"}}
+        - {"name":"baseline_start","in":"query","required":false,"description":"The start of a normal time to compare with; by default, at least the hour before the range.","schema":{"$ref":"#/components/schemas/Time"}}
+        - {"name":"baseline_end","in":"query","required":false,"description":"Its end. Required with `baseline_start`.","schema":{"$ref":"#/components/schemas/Time"}}
+        - {"name":"environment","in":"query","required":false,"description":"Only this deployment environment. `<none>` selects the services without one.","schema":{"type":"string"}}
+        - {"name":"namespace","in":"query","required":false,"description":"Only this `service.namespace`. `<none>` selects the services without one.","schema":{"type":"string"}}
+      responses:
+        "200": {"description":"The verdict on a version.","headers":{"X-Clew-Partial":{"$ref":"#/components/headers/Partial"},"X-Clew-Complete-Until":{"$ref":"#/components/headers/CompleteUntil"}},"content":{"application/json":{"schema":{"$ref":"#/components/schemas/ReleaseCheck"}}}}
+        "400": {"$ref":"#/components/responses/BadRequest"}
+        "401": {"$ref":"#/components/responses/Unauthorized"}
+        "403": {"$ref":"#/components/responses/Forbidden"}
+        "429": {"$ref":"#/components/responses/TooManyRequests"}
+        "503": {"$ref":"#/components/responses/Unavailable"}
+        default: {"$ref":"#/components/responses/Error"}
   /api/changes:
     get:
       operationId: "listChanges"
@@ -708,6 +786,28 @@ paths:
         - {"name":"quick","in":"query","required":false,"description":"If the time range has many spans, reads about a fifth as many traces for each cause. It may then miss an attribute that the affected requests share.","schema":{"type":"boolean"}}
       responses:
         "200": {"description":"What changed, and why.","headers":{"X-Clew-Partial":{"$ref":"#/components/headers/Partial"},"X-Clew-Complete-Until":{"$ref":"#/components/headers/CompleteUntil"}},"content":{"application/json":{"schema":{"$ref":"#/components/schemas/DiagnoseResponse"}}}}
+        "400": {"$ref":"#/components/responses/BadRequest"}
+        "401": {"$ref":"#/components/responses/Unauthorized"}
+        "403": {"$ref":"#/components/responses/Forbidden"}
+        "429": {"$ref":"#/components/responses/TooManyRequests"}
+        "503": {"$ref":"#/components/responses/Unavailable"}
+        default: {"$ref":"#/components/responses/Error"}
+  /api/documents:
+    get:
+      operationId: "listDocuments"
+      summary: "List SLOs, alert rules, boards and markers as they were written"
+      description: "SLOs from the files in `querier.slo.path` are not among them."
+      tags: ["Documents"]
+      x-permission: "read"
+      parameters:
+        - {"$ref":"#/components/parameters/Tenant"}
+        - {"$ref":"#/components/parameters/AllowPartial"}
+        - {"$ref":"#/components/parameters/MaxAge"}
+        - {"$ref":"#/components/parameters/MaxAgeHeader"}
+        - {"name":"kind","in":"query","required":false,"description":"By default, all kinds.","schema":{"$ref":"#/components/schemas/DocumentKind"}}
+        - {"name":"name","in":"query","required":false,"description":"Only the documents with this name, with their earlier versions.","schema":{"type":"string"}}
+      responses:
+        "200": {"description":"The documents, sorted by kind and name.","headers":{"X-Clew-Partial":{"$ref":"#/components/headers/Partial"},"X-Clew-Complete-Until":{"$ref":"#/components/headers/CompleteUntil"}},"content":{"application/json":{"schema":{"$ref":"#/components/schemas/DocumentsResponse"}}}}
         "400": {"$ref":"#/components/responses/BadRequest"}
         "401": {"$ref":"#/components/responses/Unauthorized"}
         "403": {"$ref":"#/components/responses/Forbidden"}
@@ -774,6 +874,32 @@ paths:
         - {"name":"limit","in":"query","required":false,"description":"The number of incidents to return.","schema":{"type":"integer","format":"int64","minimum":1,"maximum":1000,"default":50}}
       responses:
         "200": {"description":"The incidents that match. Those after the first 20 come without texts from spans.","headers":{"X-Clew-Partial":{"$ref":"#/components/headers/Partial"},"X-Clew-Complete-Until":{"$ref":"#/components/headers/CompleteUntil"}},"content":{"application/json":{"schema":{"$ref":"#/components/schemas/IncidentsResponse"}}}}
+        "400": {"$ref":"#/components/responses/BadRequest"}
+        "401": {"$ref":"#/components/responses/Unauthorized"}
+        "403": {"$ref":"#/components/responses/Forbidden"}
+        "429": {"$ref":"#/components/responses/TooManyRequests"}
+        "503": {"$ref":"#/components/responses/Unavailable"}
+        default: {"$ref":"#/components/responses/Error"}
+  /api/markers:
+    get:
+      operationId: "listMarkers"
+      summary: "List the markers of a time range"
+      description: ""
+      tags: ["Documents"]
+      x-permission: "read"
+      parameters:
+        - {"$ref":"#/components/parameters/Tenant"}
+        - {"$ref":"#/components/parameters/AllowPartial"}
+        - {"$ref":"#/components/parameters/MaxAge"}
+        - {"$ref":"#/components/parameters/MaxAgeHeader"}
+        - {"name":"start","in":"query","required":false,"description":"The start of the time range; by default, an hour before its end.","schema":{"$ref":"#/components/schemas/Time"}}
+        - {"name":"end","in":"query","required":false,"description":"The end of the time range; by default, now.","schema":{"$ref":"#/components/schemas/Time"}}
+        - {"name":"since","in":"query","required":false,"description":"The length: from `start`, or else up to `end` or now. It is ignored if both ends are given.","schema":{"type":"string"}}
+        - {"name":"environment","in":"query","required":false,"description":"Only this deployment environment. `<none>` selects the services without one.","schema":{"type":"string"}}
+        - {"name":"namespace","in":"query","required":false,"description":"Only this `service.namespace`. `<none>` selects the services without one.","schema":{"type":"string"}}
+        - {"name":"service","in":"query","required":false,"description":"Leaves out the markers of other services.","schema":{"type":"string"}}
+      responses:
+        "200": {"description":"The markers, the oldest first.","headers":{"X-Clew-Partial":{"$ref":"#/components/headers/Partial"},"X-Clew-Complete-Until":{"$ref":"#/components/headers/CompleteUntil"}},"content":{"application/json":{"schema":{"$ref":"#/components/schemas/MarkersResponse"}}}}
         "400": {"$ref":"#/components/responses/BadRequest"}
         "401": {"$ref":"#/components/responses/Unauthorized"}
         "403": {"$ref":"#/components/responses/Forbidden"}
@@ -1241,6 +1367,8 @@ paths:
       x-permission: operate
       description: A tenant can have 200 SLOs with up to 4 KiB each.
       parameters:
+        - $ref: "#/components/parameters/DryRun"
+        - $ref: "#/components/parameters/Author"
         - $ref: "#/components/parameters/IfMatch"
         - $ref: "#/components/parameters/IfNoneMatch"
       requestBody:
@@ -1272,6 +1400,8 @@ paths:
       tags: [SLOs]
       x-permission: operate
       parameters:
+        - $ref: "#/components/parameters/DryRun"
+        - $ref: "#/components/parameters/Author"
         - $ref: "#/components/parameters/IfMatch"
       responses:
         "200":
@@ -1282,6 +1412,240 @@ paths:
         "401": {$ref: "#/components/responses/Unauthorized"}
         "403": {$ref: "#/components/responses/Forbidden"}
         "404": {$ref: "#/components/responses/Error", description: No SLO of this name was set by API.}
+        "412": {$ref: "#/components/responses/Error", description: Someone else has changed it.}
+        "429": {$ref: "#/components/responses/TooManyRequests"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        default: {$ref: "#/components/responses/Error"}
+  /api/alert-rules/{name}:
+    parameters:
+      - {name: name, in: path, required: true, schema: {type: string}}
+      - $ref: "#/components/parameters/Tenant"
+    get:
+      operationId: getAlertRule
+      summary: Get an alert rule
+      tags: [Documents]
+      x-permission: read
+      responses:
+        "200":
+          description: The alert rule.
+          headers:
+            ETag: {$ref: "#/components/headers/ETag"}
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/AlertRuleDefinition"}}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "404": {$ref: "#/components/responses/Error", description: The tenant has no such alert rule.}
+        "429": {$ref: "#/components/responses/TooManyRequests"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        default: {$ref: "#/components/responses/Error"}
+    put:
+      operationId: putAlertRule
+      summary: Create or replace an alert rule
+      tags: [Documents]
+      x-permission: operate
+      description: A tenant can have 500 alert rules with up to 4 KiB each.
+      parameters:
+        - $ref: "#/components/parameters/DryRun"
+        - $ref: "#/components/parameters/Author"
+        - $ref: "#/components/parameters/IfMatch"
+        - $ref: "#/components/parameters/IfNoneMatch"
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: "#/components/schemas/AlertRuleDefinition"}
+            example: {query: "{ status = error } | count_over_time() > 5", for: 2m}
+          application/yaml: {schema: {$ref: "#/components/schemas/AlertRuleDefinition"}}
+      responses:
+        "200":
+          description: The stored alert rule.
+          headers:
+            ETag: {$ref: "#/components/headers/ETag"}
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/AlertRuleDefinition"}}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "412": {$ref: "#/components/responses/Error", description: Someone else has changed it.}
+        "413": {$ref: "#/components/responses/Error", description: The body is larger than 64 KiB.}
+        "429": {$ref: "#/components/responses/TooManyRequests"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        default: {$ref: "#/components/responses/Error"}
+    delete:
+      operationId: deleteAlertRule
+      summary: Remove an alert rule with its earlier versions
+      tags: [Documents]
+      x-permission: operate
+      parameters:
+        - $ref: "#/components/parameters/DryRun"
+        - $ref: "#/components/parameters/Author"
+        - $ref: "#/components/parameters/IfMatch"
+      responses:
+        "200":
+          description: The removed alert rule.
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/AlertRuleDefinition"}}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "404": {$ref: "#/components/responses/Error", description: The tenant has no such alert rule.}
+        "412": {$ref: "#/components/responses/Error", description: Someone else has changed it.}
+        "429": {$ref: "#/components/responses/TooManyRequests"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        default: {$ref: "#/components/responses/Error"}
+  /api/boards/{name}:
+    parameters:
+      - {name: name, in: path, required: true, schema: {type: string}}
+      - $ref: "#/components/parameters/Tenant"
+    get:
+      operationId: getBoard
+      summary: Get a board
+      tags: [Documents]
+      x-permission: read
+      responses:
+        "200":
+          description: The board.
+          headers:
+            ETag: {$ref: "#/components/headers/ETag"}
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/Board"}}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "404": {$ref: "#/components/responses/Error", description: The tenant has no such board.}
+        "429": {$ref: "#/components/responses/TooManyRequests"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        default: {$ref: "#/components/responses/Error"}
+    put:
+      operationId: putBoard
+      summary: Create or replace a board
+      tags: [Documents]
+      x-permission: annotate
+      description: A tenant can have 200 boards with up to 16 KiB each.
+      parameters:
+        - $ref: "#/components/parameters/DryRun"
+        - $ref: "#/components/parameters/Author"
+        - $ref: "#/components/parameters/IfMatch"
+        - $ref: "#/components/parameters/IfNoneMatch"
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: "#/components/schemas/Board"}
+            example: {panels: [{title: Requests, query: "{ } | rate()"}]}
+          application/yaml: {schema: {$ref: "#/components/schemas/Board"}}
+      responses:
+        "200":
+          description: The stored board.
+          headers:
+            ETag: {$ref: "#/components/headers/ETag"}
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/Board"}}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "412": {$ref: "#/components/responses/Error", description: Someone else has changed it.}
+        "413": {$ref: "#/components/responses/Error", description: The body is larger than 64 KiB.}
+        "429": {$ref: "#/components/responses/TooManyRequests"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        default: {$ref: "#/components/responses/Error"}
+    delete:
+      operationId: deleteBoard
+      summary: Remove a board with its earlier versions
+      tags: [Documents]
+      x-permission: annotate
+      parameters:
+        - $ref: "#/components/parameters/DryRun"
+        - $ref: "#/components/parameters/Author"
+        - $ref: "#/components/parameters/IfMatch"
+      responses:
+        "200":
+          description: The removed board.
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/Board"}}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "404": {$ref: "#/components/responses/Error", description: The tenant has no such board.}
+        "412": {$ref: "#/components/responses/Error", description: Someone else has changed it.}
+        "429": {$ref: "#/components/responses/TooManyRequests"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        default: {$ref: "#/components/responses/Error"}
+  /api/markers/{name}:
+    parameters:
+      - {name: name, in: path, required: true, schema: {type: string}}
+      - $ref: "#/components/parameters/Tenant"
+    get:
+      operationId: getMarker
+      summary: Get a marker
+      tags: [Documents]
+      x-permission: read
+      responses:
+        "200":
+          description: The marker.
+          headers:
+            ETag: {$ref: "#/components/headers/ETag"}
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/Marker"}}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "404": {$ref: "#/components/responses/Error", description: The tenant has no such marker.}
+        "429": {$ref: "#/components/responses/TooManyRequests"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        default: {$ref: "#/components/responses/Error"}
+    put:
+      operationId: putMarker
+      summary: Create or replace a marker
+      tags: [Documents]
+      x-permission: annotate
+      description: A tenant keeps its latest 1,000 markers, with up to 2 KiB each.
+      parameters:
+        - $ref: "#/components/parameters/DryRun"
+        - $ref: "#/components/parameters/Author"
+        - $ref: "#/components/parameters/IfMatch"
+        - $ref: "#/components/parameters/IfNoneMatch"
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: "#/components/schemas/Marker"}
+            example: {text: Version 2.1, service: shop}
+          application/yaml: {schema: {$ref: "#/components/schemas/Marker"}}
+      responses:
+        "200":
+          description: The stored marker.
+          headers:
+            ETag: {$ref: "#/components/headers/ETag"}
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/Marker"}}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "412": {$ref: "#/components/responses/Error", description: Someone else has changed it.}
+        "413": {$ref: "#/components/responses/Error", description: The body is larger than 64 KiB.}
+        "429": {$ref: "#/components/responses/TooManyRequests"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        default: {$ref: "#/components/responses/Error"}
+    delete:
+      operationId: deleteMarker
+      summary: Remove a marker with its earlier versions
+      tags: [Documents]
+      x-permission: annotate
+      parameters:
+        - $ref: "#/components/parameters/DryRun"
+        - $ref: "#/components/parameters/Author"
+        - $ref: "#/components/parameters/IfMatch"
+      responses:
+        "200":
+          description: The removed marker.
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/Marker"}}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "404": {$ref: "#/components/responses/Error", description: The tenant has no such marker.}
         "412": {$ref: "#/components/responses/Error", description: Someone else has changed it.}
         "429": {$ref: "#/components/responses/TooManyRequests"}
         "503": {$ref: "#/components/responses/Unavailable"}
@@ -2286,6 +2650,16 @@ components:
       in: header
       description: With `*`, nothing that exists is replaced.
       schema: {type: string}
+    DryRun:
+      name: dry_run
+      in: query
+      description: Checks the request, and changes nothing.
+      schema: {type: boolean}
+    Author:
+      name: author
+      in: query
+      description: Who makes the change. With access control, it is always the name of the credentials.
+      schema: {type: string}
     AllowPartial:
       name: X-Clew-Allow-Partial
       in: header
@@ -2552,9 +2926,9 @@ components:
       properties:
         labels: {$ref: "#/components/schemas/PromLabelSet"}
         annotations: {$ref: "#/components/schemas/PromLabelSet"}
-        state: {const: firing}
+        state: {enum: [firing, pending]}
         activeAt: {type: string, format: date-time}
-        value: {type: string, description: The burn rate.}
+        value: {type: string, description: "The burn rate of an SLO, or the value of a rule's series."}
     PromQueryResult:
       type: object
       required: [status, data]
@@ -2628,6 +3002,51 @@ components:
         target: {"$ref":"#/components/schemas/PatchTarget"}
         span: {"$ref":"#/components/schemas/PatchSpan"}
       required: ["target","span"]
+    AlertRuleDefinition:
+      type: "object"
+      additionalProperties: false
+      properties:
+        query: {"type":"string","description":"A TraceQL metrics query, such as `{ status = error } | count_over_time() > 5`. Each series that it returns is an alert."}
+        window: {"type":"string","description":"The whole minutes that an evaluation covers, up to `1d`. By default, `5m`."}
+        for: {"type":"string","description":"How long the query must keep returning a series before it fires, up to `1h`. By default, `0m`."}
+        severity: {"description":"By default, `ticket`.","$ref":"#/components/schemas/AlertSeverity"}
+        owner: {"type":"string","description":"By default, the owner of the service that the query or the series names."}
+        description: {"type":"string"}
+        environment: {"type":"string","description":"Counts only spans of this deployment environment."}
+        namespace: {"type":"string","description":"Counts only spans of this `service.namespace`."}
+        no_data: {"type":"boolean","description":"Also fires if no span in the window matches the filters of the query."}
+      required: ["query"]
+      description: "The body of `/api/alert-rules/{name}`."
+    AlertRulePreview:
+      type: "object"
+      properties:
+        periods: {"type":"array","items":{"$ref":"#/components/schemas/FiringPeriod"},"description":"The latest first.","maxItems":100}
+        periods_total: {"type":"integer","format":"int64","minimum":0}
+        status: {"description":"Only in incomplete responses.","$ref":"#/components/schemas/PartialStatus"}
+        message: {"type":"string","description":"What is missing or estimated, and why."}
+      required: ["periods","periods_total"]
+      description: "The times at which the rule would have fired."
+    AlertRuleReport:
+      type: "object"
+      properties:
+        name: {"type":"string"}
+        definition: {"$ref":"#/components/schemas/AlertRuleDefinition"}
+        state: {"$ref":"#/components/schemas/AlertRuleState"}
+        problem: {"type":"string","description":"Why the last evaluation has failed, or is partial. No alert ends until that is over."}
+        alerts: {"type":"array","items":{"$ref":"#/components/schemas/RuleAlert"}}
+      required: ["name","definition","state","alerts"]
+    AlertRuleState:
+      oneOf:
+        - {"type":"string","enum":["firing","inactive"]}
+        - {"type":"string","const":"unknown","description":"Its last evaluation has failed, or is partial."}
+        - {"type":"string","const":"pending","description":"The query returns a series, but not yet for as long as `for` says."}
+      description: "How a rule is doing: the first of these that applies."
+    AlertRulesResponse:
+      type: "object"
+      properties:
+        rules: {"type":"array","items":{"$ref":"#/components/schemas/AlertRuleReport"}}
+      required: ["rules"]
+      description: "The rules, those that need attention first."
     AlertSeverity:
       oneOf:
         - {"type":"string","const":"ticket","description":"It can wait for working hours."}
@@ -2672,6 +3091,22 @@ components:
       type: "string"
       enum: ["full","partial","none"]
       description: "Whether all requests of a kind succeed, some, or none."
+    Board:
+      type: "object"
+      additionalProperties: false
+      properties:
+        description: {"type":"string"}
+        since: {"type":"string","description":"The time range with which the board opens, such as `6h`."}
+        panels: {"type":"array","items":{"$ref":"#/components/schemas/BoardPanel"},"maxItems":30}
+      required: ["panels"]
+      description: "The body of `/api/boards/{name}`: titled queries in an order."
+    BoardPanel:
+      type: "object"
+      additionalProperties: false
+      properties:
+        title: {"type":"string"}
+        query: {"type":"string","description":"TraceQL. A metrics query is shown as a chart, and a search as a list of traces."}
+      required: ["title","query"]
     BuildInfo:
       type: "object"
       properties:
@@ -2966,7 +3401,7 @@ components:
         deletions: {"type":"array","items":{"type":"integer","format":"int64","minimum":0},"description":"The IDs of the deletions that were recorded."}
         series: {"type":"integer","format":"int64","minimum":0,"description":"Only in a dry run for `series`."}
         moreSeries: {"type":"boolean","description":"Whether there may be more series."}
-        warnings: {"type":"array","items":{"type":"string"},"description":"The sampling rules, mute rules and SLOs that still contain a deleted value."}
+        warnings: {"type":"array","items":{"type":"string"},"description":"The sampling rules, mute rules and documents that still contain a deleted value."}
       required: ["dryRun","traces","more","traceIDs","deletions"]
       description: "What was deleted or, in a dry run, would be."
     DeletionStatus:
@@ -3002,6 +3437,7 @@ components:
         affected: {"description":"That of the first cause.","$ref":"#/components/schemas/CauseImpact"}
         series: {"description":"That of the first cause or, without causes, of all requests.","$ref":"#/components/schemas/FigureSeries"}
         silent_since: {"type":"string","description":"Only if all traffic has stopped.","format":"date-time"}
+        markers: {"type":"array","items":{"$ref":"#/components/schemas/MarkerReport"},"description":"The latest markers from half an hour before `start` to `end`, the oldest first."}
         status: {"description":"Only in incomplete responses.","$ref":"#/components/schemas/PartialStatus"}
         message: {"type":"string","description":"What is missing or estimated, and why."}
       required: ["start","end","changed","causes","explained","headline","verdict"]
@@ -3034,6 +3470,30 @@ components:
         spans: {"description":"The affected spans that go with this value.","$ref":"#/components/schemas/LinkedCount"}
       required: ["attribute","value","lift","on","service"]
       description: "An attribute value that affected requests have, and others don't."
+    DocumentKind:
+      type: "string"
+      enum: ["slo","alert_rule","board","marker"]
+    DocumentReport:
+      type: "object"
+      properties:
+        kind: {"$ref":"#/components/schemas/DocumentKind"}
+        name: {"type":"string"}
+        versions: {"type":"array","items":{"$ref":"#/components/schemas/DocumentVersionReport"},"description":"The current one first. Without the parameter `name`, it is the only one."}
+      required: ["kind","name","versions"]
+    DocumentVersionReport:
+      type: "object"
+      properties:
+        content: {"type":"object","additionalProperties":true}
+        etag: {"type":"string","description":"For the header `If-Match`."}
+        author: {"type":"string"}
+        time: {"type":"string","description":"Absent for an SLO from before the upgrade to release 0.6.","format":"date-time"}
+      required: ["content","etag"]
+    DocumentsResponse:
+      type: "object"
+      properties:
+        documents: {"type":"array","items":{"$ref":"#/components/schemas/DocumentReport"}}
+      required: ["documents"]
+      description: "The documents, sorted by kind and name."
     Double:
       anyOf:
         - {"type":"number"}
@@ -3172,6 +3632,13 @@ components:
         onset: {"type":["string","null"],"format":"date-time"}
       required: ["figure","unit","start","step_seconds","values","baseline","onset"]
       description: "A figure over time."
+    FiringPeriod:
+      type: "object"
+      properties:
+        labels: {"type":"object","additionalProperties":{"type":"string"}}
+        start: {"type":"string","description":"The first evaluation at which it fires.","format":"date-time"}
+        end: {"type":"string","description":"The first at which it no longer does. Absent if it still fires.","format":"date-time"}
+      required: ["labels","start"]
     GenerationStatus:
       type: "object"
       properties:
@@ -3253,7 +3720,7 @@ components:
       type: "object"
       properties:
         at: {"type":"string","format":"date-time"}
-        kind: {"type":"string","description":"What the spans show: `release`, `onset` or `recovery`. Or what Clew or a user did, such as `opened`, `cause_changed`, `worsened`, `muted`, `unmuted`, `ended`, `reopened` or `accepted`."}
+        kind: {"type":"string","description":"What the spans show: `release`, `onset` or `recovery`. Or what Clew or a user did, such as `opened`, `cause_changed`, `worsened`, `muted`, `unmuted`, `ended`, `reopened` or `accepted`. Or the type of a marker: `deploy`, `flag` or `note`."}
         text: {"type":"string"}
       required: ["at","kind","text"]
       description: "Something that happened in an incident."
@@ -3356,6 +3823,41 @@ components:
         otlp_http: {"type":"string"}
         rpc: {"type":"string"}
       required: ["http","otlp_grpc","otlp_http","rpc"]
+    Marker:
+      type: "object"
+      additionalProperties: false
+      properties:
+        text: {"type":"string"}
+        time: {"type":"string","description":"Such as `2026-01-31T12:00:00Z` or `now-5m`. By default, the time that the marker already has, or now."}
+        type: {"description":"By default, `note` with an incident, and otherwise `deploy`.","$ref":"#/components/schemas/MarkerType"}
+        service: {"type":"string","description":"Without it, the marker concerns all services. The same goes for `environment` and `namespace`."}
+        environment: {"type":"string"}
+        namespace: {"type":"string"}
+        incident: {"type":"string","description":"The ID of the incident on which it is a note."}
+      required: ["text"]
+      description: "The body of `/api/markers/{name}`: something that happened at a moment."
+    MarkerReport:
+      type: "object"
+      properties:
+        name: {"type":"string"}
+        time: {"type":"string","format":"date-time"}
+        type: {"$ref":"#/components/schemas/MarkerType"}
+        text: {"type":"string"}
+        service: {"type":"string"}
+        environment: {"type":"string"}
+        namespace: {"type":"string"}
+        incident: {"type":"string"}
+        author: {"type":"string"}
+      required: ["name","time","type","text"]
+    MarkerType:
+      type: "string"
+      enum: ["deploy","flag","note"]
+    MarkersResponse:
+      type: "object"
+      properties:
+        markers: {"type":"array","items":{"$ref":"#/components/schemas/MarkerReport"}}
+      required: ["markers"]
+      description: "The markers, the oldest first."
     MatchedSpan:
       type: "object"
       properties:
@@ -3842,6 +4344,21 @@ components:
         since: {"type":"string","format":"date-time"}
       required: ["service","environment","version","previous_version","attribute","rollback","since"]
       description: "A version that began to get traffic."
+    ReleaseCheck:
+      type: "object"
+      properties:
+        result: {"$ref":"#/components/schemas/ReleaseCheckResult"}
+        reason: {"type":"string","description":"Why, in one sentence."}
+        releases: {"type":"array","items":{"$ref":"#/components/schemas/ComparedRelease"},"description":"One for each environment and namespace in which the version runs."}
+        status: {"description":"Only in incomplete responses.","$ref":"#/components/schemas/PartialStatus"}
+        message: {"type":"string","description":"What is missing or estimated, and why."}
+      required: ["result","reason","releases"]
+      description: "The verdict on a version."
+    ReleaseCheckResult:
+      oneOf:
+        - {"type":"string","enum":["passed"]}
+        - {"type":"string","const":"failed","description":"It has more errors, or is slower."}
+        - {"type":"string","const":"unknown","description":"There are too few requests, or some could not be read."}
     ReleaseVerdict:
       type: "string"
       enum: ["more_errors","slower","fewer_errors","faster","same","too_few_requests"]
@@ -3926,6 +4443,16 @@ components:
         ongoing: {"type":"boolean","description":"Whether Clew is still waiting for it to end in time."}
       required: ["service","namespace","environment","symptom","headline","reason","onset","ongoing"]
       description: "A change that opened no incident, because it recurs."
+    RuleAlert:
+      type: "object"
+      properties:
+        labels: {"type":"object","additionalProperties":{"type":"string"},"description":"Those of the series, by the fields that it is grouped by."}
+        value: {"type":"number","format":"double","description":"Absent in the alert for no data."}
+        firing: {"type":"boolean","description":"Otherwise it is pending."}
+        since: {"type":"string","description":"The first evaluation that is known to have returned it.","format":"date-time"}
+        traces: {"type":"array","items":{"type":"string"},"description":"The IDs of some traces that count for it."}
+      required: ["labels","firing","since","traces"]
+      description: "A series that the query of a rule returns."
     SamplingForecast:
       type: "object"
       properties:
@@ -4214,6 +4741,8 @@ components:
         environment: {"type":"string","description":"Counts only spans of this deployment environment."}
         operation: {"type":"string","description":"`*` stands for any text."}
         filter: {"type":"string","description":"A TraceQL filter that selects the requests instead."}
+        good: {"type":"string","description":"A TraceQL filter for the good requests. By default, those that did not fail."}
+        bad: {"type":"string","description":"A TraceQL filter for the bad requests, instead of `good`."}
         faster_than: {"type":"string","description":"The longest duration of a good request, such as `500ms`."}
         target: {"$ref":"#/components/schemas/NumberOrText","description":"The percentage of good requests. A number below 1 is a ratio."}
         window: {"type":"string","description":"A duration of up to `90d`; by default, `30d`."}

@@ -105,7 +105,7 @@ impl ClientActors {
         cluster.env.store.set_fault_rates(StorageFaultRates::NONE);
     }
 
-    async fn send_requests(
+    pub(crate) async fn send_requests(
         &self,
         cluster: &SimCluster,
         (tenant, service): (usize, &str),

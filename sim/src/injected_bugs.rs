@@ -14,7 +14,7 @@ use crate::fault_kind::TargetedFault;
 pub const DETECTION_SEEDS_MAX: u64 = 12;
 
 /// Name and meaning of every injected bug.
-pub const INJECTED_BUGS: [(&str, &str); 63] = [
+pub const INJECTED_BUGS: [(&str, &str); 65] = [
     ("bug::ack_before_commit", "a batch is acknowledged before it is committed"),
     ("bug::log_not_synced", "an append to the log is not synced"),
     ("bug::vote_not_saved", "a vote is not saved"),
@@ -67,6 +67,8 @@ pub const INJECTED_BUGS: [(&str, &str); 63] = [
     ("bug::traces_stay_home", "shards are evaluated as if no trace were in several"),
     ("bug::skeletons_overlap", "rollups count a span in each source that has it"),
     ("bug::slo_forgets", "an SLO only counts the spans that are still stored"),
+    ("bug::document_forgets_versions", "a change of a document drops its earlier versions"),
+    ("bug::partial_result_resolves", "an evaluation that fails ends the alerts of its rule"),
     ("bug::mute_covers_incident", "a muted fault mutes the others in its incident"),
     ("bug::watcher_forgets", "a new watcher ignores the incidents of the one before"),
     ("bug::sample_parts", "a rule evaluates the fragments of a trace one by one"),

@@ -16,6 +16,7 @@ mod busy_flushes;
 mod chaos;
 mod cluster;
 mod counts;
+mod documents;
 mod fault_kind;
 mod head_sums;
 mod http_client;

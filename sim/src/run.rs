@@ -17,6 +17,7 @@ use crate::actors::{ActorStats, ClientActors, QUERY_KINDS, SpeedUpFlag};
 use crate::chaos::FaultInjector;
 use crate::cluster::SimCluster;
 use crate::counts::CountQuery;
+use crate::documents::has_documents;
 use crate::head_sums::has_head_sums;
 use crate::http_client::SimHttpClient;
 use crate::incidents::has_incident;
@@ -329,6 +330,9 @@ impl Simulation {
             if has_head_sums(options.seed) {
                 Box::pin(self.actors.check_head_sums(&self.cluster)).await;
             }
+        }
+        if self.journal.is_clean() && has_documents(options.seed) {
+            Box::pin(self.actors.check_documents(&self.cluster)).await;
         }
         faults
     }

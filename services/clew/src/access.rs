@@ -34,7 +34,7 @@ use clew_wiring::{Config, PublicServices, Role, WriteGate, is_exposed};
 use parking_lot::Mutex;
 use prometheus::IntCounterVec;
 
-use self::audit::peer_address;
+use self::audit::{AuditedRequest, peer_address};
 use self::file::AccessFile;
 use self::keys::JwksSource;
 pub(crate) use self::port::PortKind;
@@ -220,7 +220,13 @@ async fn authorize_request(
     match guard.admit(port, requirement, &mut head).await {
         // The permission of a route says whether it writes, so no route can go around the gate.
         Ok(true) if requirement.is_some_and(|needs| needs == WRITE || needs.is_change()) => {
-            guard.writes.pass(Request::from_parts(head, body), |request| next.run(request)).await
+            let audited = head.extensions.remove::<AuditedRequest>();
+            let request = Request::from_parts(head, body);
+            let response = guard.writes.pass(request, |request| next.run(request)).await;
+            if let Some(audited) = audited {
+                audited.log_outcome(response.status());
+            }
+            response
         }
         Ok(true) => next.run(Request::from_parts(head, body)).await,
         Ok(false) => (StatusCode::NOT_FOUND, "no such path\n").into_response(),
@@ -256,7 +262,9 @@ impl AccessGuard {
             if let Some(single_tenant) = self.single_tenant.get() {
                 single_tenant.check(requirement, &head.headers).await?;
             }
-            audit::log_change(&who, requirement, head);
+            if let Some(audited) = audit::log_change(&who, requirement, head) {
+                head.extensions.insert(audited);
+            }
         }
         Ok(true)
     }

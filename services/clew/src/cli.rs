@@ -19,13 +19,14 @@ pub(crate) struct Cli {
 }
 
 /// The sections of `--help`.
-const COMMAND_GROUPS: [(&str, &[&str]); 7] = [
+const COMMAND_GROUPS: [(&str, &[&str]); 8] = [
     ("Run a server", &["serve", "demo", "config", "migrate-config", "token"]),
     ("Query traces", &["search", "trace", "metrics", "explain"]),
     (
         "Investigate",
         &["incidents", "mute", "receivers", "diagnose", "operations", "errors", "changes", "slo"],
     ),
+    ("Keep your own questions", &["document", "alerts", "mark"]),
     ("Manage data", &["usage", "import", "export", "pin", "delete", "tenant", "sampling"]),
     ("Operate a cluster", &["cluster", "health", "probe", "check-rollback"]),
     ("Inspect and repair storage", &["block", "analyse", "fsck", "catalog", "log"]),
@@ -84,7 +85,13 @@ pub(crate) enum ClewCommand {
     /// Run a query, and show its plan and what each step cost
     Explain(ExplainArgs),
     /// List releases, and the services, dependencies and operations that appeared or vanished
-    Changes(clew_tools::cli::ComparisonArgs),
+    Changes(Box<clew_tools::cli::ChangesArgs>),
+    /// Apply SLOs, alert rules, boards and markers from files, or list, print and remove them
+    Document(clew_tools::cli::DocumentArgs),
+    /// List the alert rules, and the alerts that fire
+    Alerts(clew_tools::cli::AlertsArgs),
+    /// Record a deploy or a flag, or add a note to an incident
+    Mark(clew_tools::cli::MarkArgs),
     /// List the incidents that Clew has noticed, show one, or accept it as the new normal
     Incidents(clew_tools::cli::IncidentsArgs),
     /// Notify nobody of an incident, an error group or a service

@@ -22,7 +22,9 @@ use std::process::ExitCode;
 
 use clap::CommandFactory as _;
 use clew_config::LoadedConfig;
-use clew_tools::cli::{DemoArgs, MigrateConfigArgs, ProbeArgs, SloCheckArgs, SloCommand};
+use clew_tools::cli::{
+    ChangesCommand, DemoArgs, MigrateConfigArgs, ProbeArgs, SloCheckArgs, SloCommand,
+};
 use clew_tools::health::{self, CommandOutput};
 use clew_tools::query::{self, QueryCommandError, QueryReport, ResultStatus};
 use clew_tools::terminal::TerminalEscaper;
@@ -80,7 +82,17 @@ fn main() -> ExitCode {
             run_query(async |out| query::metrics::run(metrics, out).await)
         }
         ClewCommand::Explain(explain) => run_report(explain::run(explain)),
-        ClewCommand::Changes(changes) => run_report(clew_tools::changes::run(changes)),
+        ClewCommand::Changes(args) => match args.command {
+            Some(ChangesCommand::Check(check)) => {
+                run_with_exit_code(clew_tools::changes::check(check))
+            }
+            None => run_report(clew_tools::changes::run(args.comparison)),
+        },
+        ClewCommand::Document(args) => {
+            run_streaming(async |out| clew_tools::documents::run(args, out).await)
+        }
+        ClewCommand::Alerts(args) => run_report(clew_tools::alerts::run(args)),
+        ClewCommand::Mark(args) => run_and_print(clew_tools::mark::run(args)),
         ClewCommand::Diagnose(diagnose) => run_report(diagnose::run(diagnose)),
         ClewCommand::Incidents(args) => run_report(clew_tools::incidents::run(args)),
         ClewCommand::Operations(args) => run_report(clew_tools::operations::run(args)),

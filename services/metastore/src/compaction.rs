@@ -21,6 +21,7 @@ use clew_proto::metastore::v1::compaction_service_server::{
 use tonic::{Request, Response, Status};
 
 use crate::MetastoreError;
+use crate::documents::{list_documents, list_slo_records};
 use crate::leader::{forwarded, is_forwarded};
 use crate::member::Metastore;
 use crate::time::TrustedTime;
@@ -285,21 +286,6 @@ fn quarantined_block(
     }
 }
 
-fn stored_slos(state: &CatalogState) -> proto::SlosResponse {
-    let slos = state.slos().map(|(tenant, name, document)| proto::StoredSlo {
-        tenant: tenant.to_string(),
-        name: name.to_owned(),
-        document: document.to_owned(),
-    });
-    proto::SlosResponse { slos: slos.collect(), ..proto::SlosResponse::default() }
-}
-
-fn slo_records(state: &CatalogState, tenant: TenantId) -> proto::SlosResponse {
-    let copied = |(key, record)| (key, Bytes::copy_from_slice(record));
-    let records = state.slo_records(&tenant).map(copied).collect();
-    proto::SlosResponse { slos: Vec::new(), records, revision: state.revision() }
-}
-
 fn parked_object((key, failures): (&ObjectKey, &FailureCount)) -> proto::ParkedObject {
     proto::ParkedObject {
         object: key.to_string(),
@@ -461,11 +447,17 @@ impl CompactionService for Metastore {
 
     async fn slos(
         &self,
-        request: Request<proto::SlosRequest>,
-    ) -> Result<Response<proto::SlosResponse>, Status> {
-        match request.into_inner().records_of.as_str() {
-            "" => self.read("slos", stored_slos).await,
-            tenant => self.read_for("slo_records", parse_tenant(tenant), slo_records).await,
+        request: Request<proto::DocumentsRequest>,
+    ) -> Result<Response<proto::DocumentsResponse>, Status> {
+        let request = request.into_inner();
+        match request.records_of.as_str() {
+            "" => {
+                let read = |state: &CatalogState, tenant: Option<TenantId>| {
+                    list_documents(state, tenant.as_ref(), &request)
+                };
+                self.read_for("documents", parse_tenant_filter(&request.tenant), read).await
+            }
+            tenant => self.read_for("slo_records", parse_tenant(tenant), list_slo_records).await,
         }
     }
 

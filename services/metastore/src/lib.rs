@@ -15,6 +15,7 @@ mod cluster_time;
 mod compaction;
 mod config;
 mod controller;
+mod documents;
 mod erasure;
 mod error;
 mod heartbeats;

@@ -29,6 +29,5 @@ pub(crate) fn routes() -> Vec<ApiRoute> {
         Route::new(FORECAST_PATH, READ, any(sampling_forecast::handle_forecast)),
         Route::new(SloPreviewQuery::PATH, READ, any(handle::<SloPreviewQuery>)),
         Route::new(SlosQuery::PATH, READ, any(handle::<SlosQuery>)),
-        Route::new("/api/slos/{name}", OPERATE, any(slos::handle_slo)).readable(),
     ]
 }

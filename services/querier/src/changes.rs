@@ -1,9 +1,14 @@
-//! `GET /api/changes`: releases, and what appeared or vanished.
+//! `GET /api/changes`: releases, and what appeared or vanished. `GET /api/release-check`: the
+//! verdict on one version.
 
 use clew_analysis::TenantReader;
-use clew_analysis::changes::{ChangeReport, ChangesRequest, RELEASE_OPERATIONS_MAX, find_changes};
+use clew_analysis::changes::{
+    ChangeReport, ChangesRequest, RELEASE_OPERATIONS_MAX, ReleaseGate, ReleaseGateReport,
+    check_release, find_changes,
+};
 use clew_api::changes::{
-    ChangesQuery, ChangesResponse, ComparedOperation, ComparedRelease, PresenceEvent, VersionStats,
+    ChangesQuery, ChangesResponse, ComparedOperation, ComparedRelease, PresenceEvent, ReleaseCheck,
+    ReleaseCheckQuery, VersionStats,
 };
 use clew_api::{PartialNotice, ScopeLabels};
 use clew_coordinator::PartialResult;
@@ -21,6 +26,9 @@ use crate::http::query_string::QueryParams;
 use crate::scope::{resolve_scope, resolve_service};
 use crate::state::QuerierState;
 use crate::tail_sampler::find_sampler;
+
+/// The comparable requests that a version needs to pass, unless the request says otherwise.
+const REQUESTS_MIN: u64 = 100;
 
 impl QueryHandler for ChangesQuery {
     const ROUTE: &str = "changes";
@@ -56,6 +64,53 @@ impl QueryHandler for ChangesQuery {
             value: build_response(&value, PartialNotice::new(missing.message())),
             missing,
         })
+    }
+}
+
+impl QueryHandler for ReleaseCheckQuery {
+    const ROUTE: &str = "release_check";
+
+    fn parse(parameters: &QueryParams) -> Result<Self, ApiError> {
+        let text = |name| parameters.get(name).map(str::to_owned);
+        Ok(ReleaseCheckQuery {
+            service: text("service").unwrap_or_default(),
+            version: text("version").unwrap_or_default(),
+            against: text("against"),
+            requests_min: parameters.integer("requests_min", 1..)?,
+            comparison: parse_comparison(parameters)?,
+            scope: parameters.scope(),
+        })
+    }
+
+    async fn run(self, api: &QuerierState, tenants: &[TenantId]) -> QueryOutcome<ReleaseCheck> {
+        let ReleaseCheckQuery { service, version, against, requests_min, comparison, scope } = self;
+        if service.is_empty() || version.is_empty() || against.as_ref() == Some(&version) {
+            return Err(ApiError::bad_request(
+                "give a service and a version, and if you give against, another version",
+            ));
+        }
+        let limits = api.limits.for_tenants(tenants);
+        let ComparedPeriods { window, baseline } =
+            ComparedPeriods::resolve(comparison, &limits, api.deps.clock.now_unix())?;
+        let request = ChangesRequest {
+            window,
+            baseline,
+            service: Some(resolve_service(&service)),
+            scope: resolve_scope(&scope)?,
+            has_only_releases: true,
+            is_hourly: false,
+        };
+        let gate =
+            ReleaseGate { version, against, requests_min: requests_min.unwrap_or(REQUESTS_MIN) };
+        let sampler = find_sampler(api, tenants, &request.window).await?;
+        let reader =
+            TenantReader::new(&api.coordinator, tenants).with_sampler(sampler.value.as_ref());
+        let PartialResult { value, missing } =
+            Box::pin(check_release(reader, &request, &gate, sampler.missing)).await?;
+        let ReleaseGateReport { result, reason, releases } = value;
+        let releases = releases.iter().map(compared_release).collect();
+        let partial = PartialNotice::new(missing.message());
+        Ok(PartialResult { value: ReleaseCheck { result, reason, releases, partial }, missing })
     }
 }
 

@@ -23,6 +23,7 @@ use crate::http::query::QueryHandler;
 use crate::http::query_string::QueryParams;
 use crate::http::results_cache::CacheableResult;
 use crate::incidents::mark_expected_causes;
+use crate::markers;
 use crate::scope::{resolve_scope, resolve_service};
 use crate::state::QuerierState;
 use crate::tail_sampler::find_sampler;
@@ -45,6 +46,7 @@ impl QueryHandler for DiagnoseQuery {
 
     async fn run(self, api: &QuerierState, tenants: &[TenantId]) -> QueryOutcome<DiagnoseResponse> {
         let (slo, is_quick) = (self.slo.clone(), self.quick == Some(true));
+        let scope = self.scope.clone();
         let request = resolve(self, &api.limits.for_tenants(tenants), api.deps.clock.now_unix())?;
         let reader = TenantReader::new(&api.coordinator, tenants);
         let PartialResult { value, missing } = match slo {
@@ -66,6 +68,7 @@ impl QueryHandler for DiagnoseQuery {
         };
         let mut response = build_response(&value, PartialNotice::new(missing.message()));
         mark_expected_causes(api, tenants, &value.causes, &mut response.causes).await;
+        markers::add_to_diagnosis(api, tenants, &scope, &mut response).await;
         Ok(PartialResult { value: response, missing })
     }
 }

@@ -35,6 +35,7 @@ use crate::http::query::QueryHandler;
 use crate::http::query_string::QueryParams;
 use crate::http::response::serialize_json;
 use crate::http::tenant::{request_tenants, single_tenant};
+use crate::markers;
 use crate::mcp::origin::ui_base_url;
 use crate::owners::is_owner;
 use crate::scope::resolve_scope;
@@ -226,6 +227,7 @@ pub(crate) async fn find_report(
                     fault.muted_by = rule.map(|rule| rule.to_report().describe());
                 }
             }
+            Box::pin(markers::add_to_timeline(api, tenant, &mut report)).await?;
             return Ok(report);
         }
     }

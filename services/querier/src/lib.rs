@@ -13,16 +13,19 @@
 //! last minutes. Spans with a time in the future are found as well.
 
 mod admin;
+mod alert_rules;
 mod changes;
 mod comparison;
 mod config;
 mod diagnose;
+mod documents;
 mod errors;
 mod export;
 mod http;
 mod incidents;
 mod jaeger;
 mod limits;
+mod markers;
 mod mcp;
 mod metrics;
 mod mutes;

@@ -9,6 +9,7 @@ mod attributes;
 pub(crate) mod call;
 mod comparison;
 mod definition;
+mod documents;
 mod incidents;
 mod metrics;
 pub(crate) mod origin;

@@ -8,9 +8,11 @@ use axum::middleware::from_fn_with_state;
 use axum::routing::any;
 use clew_access::{READ, Route, RouteAccess};
 use clew_api::ApiQuery as _;
-use clew_api::changes::ChangesQuery;
+use clew_api::alert_rules::{AlertRulePreviewQuery, AlertRulesQuery};
+use clew_api::changes::{ChangesQuery, ReleaseCheckQuery};
 use clew_api::diagnose::DiagnoseQuery;
 use clew_api::errors::ErrorsQuery;
+use clew_api::markers::MarkersQuery;
 use clew_api::operation_tree::OperationTreeQuery;
 use clew_api::search::TranslateQuery;
 use clew_api::services::{ScopesQuery, ServiceGraphQuery, ServiceHealthQuery, ServiceHistoryQuery};
@@ -23,11 +25,15 @@ use crate::http::freshness::report_freshness;
 use crate::http::query::handle;
 use crate::state::{ApiRoute, QuerierState};
 use crate::tempo::grpc::StreamingService;
-use crate::{admin, export, incidents, mcp, mutes, prometheus, receivers, tempo, ui};
+use crate::{admin, documents, export, incidents, mcp, mutes, prometheus, receivers, tempo, ui};
 
 /// The routes below `http_api_prefix`.
 fn http_routes() -> impl Iterator<Item = ApiRoute> {
     let own = vec![
+        Route::new(AlertRulePreviewQuery::PATH, READ, any(handle::<AlertRulePreviewQuery>)),
+        Route::new(AlertRulesQuery::PATH, READ, any(handle::<AlertRulesQuery>)),
+        Route::new(MarkersQuery::PATH, READ, any(handle::<MarkersQuery>)),
+        Route::new(ReleaseCheckQuery::PATH, READ, any(handle::<ReleaseCheckQuery>)),
         Route::new(ChangesQuery::PATH, READ, any(handle::<ChangesQuery>)),
         Route::new(DiagnoseQuery::PATH, READ, any(handle::<DiagnoseQuery>)),
         Route::new(ErrorsQuery::PATH, READ, any(handle::<ErrorsQuery>)),
@@ -45,6 +51,7 @@ fn http_routes() -> impl Iterator<Item = ApiRoute> {
     [
         own,
         admin::routes(),
+        documents::routes(),
         incidents::routes(),
         mutes::routes(),
         receivers::routes(),

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use clew_api::ScopeQuery;
+use clew_coordinator::request::restriction::restrict;
 use clew_rollup::{ServiceScope, TEXT_BYTES_MAX, truncate_text};
-use clew_traceql::ast::{MetricsExpr, Pipeline, PipelineStage, QueryBody, SpansetExpr};
 use clew_traceql::{FieldExpr, ParsedQuery, Query, tag_filter};
 
 use crate::http::error::ApiError;
@@ -26,18 +26,14 @@ pub(crate) fn resolve_service(name: &str) -> String {
     if name == ScopeQuery::NONE { String::new() } else { truncate_text(name).to_owned() }
 }
 
-/// Limits the spans that a query matches to a scope. The spans that they are related to, as `a` in
-/// `{ a } >> { b }`, may be outside of it.
+/// Limits the spans that a query matches to a scope.
 pub(crate) fn restrict_query(
     query: ParsedQuery,
     scope: &ScopeQuery,
 ) -> Result<ParsedQuery, ApiError> {
     let Some(condition) = scope_filter(scope)? else { return Ok(query) };
     let mut query = valid_tree(&query)?.clone();
-    match &mut query.body {
-        QueryBody::Search(pipeline) => restrict_pipeline(pipeline, &condition),
-        QueryBody::Metrics(expr) => restrict_metrics(expr, &condition),
-    }
+    restrict(&mut query, &condition);
     Ok(query.into())
 }
 
@@ -54,38 +50,6 @@ fn valid_tree(query: &ParsedQuery) -> Result<&Query, ApiError> {
 fn scope_filter(scope: &ScopeQuery) -> Result<Option<FieldExpr>, ApiError> {
     let Some(condition) = resolve_scope(scope)?.condition() else { return Ok(None) };
     Ok(valid_tree(&format!("{{ {condition} }}").into())?.as_filter().cloned())
-}
-
-/// The condition applies before the first stage that groups or aggregates. It joins a filter if it can,
-/// because indexes and rollups answer a single filter best.
-fn restrict_pipeline(Pipeline { stages }: &mut Pipeline, condition: &FieldExpr) {
-    let selecting =
-        stages.iter().take_while(|stage| matches!(stage, PipelineStage::Spanset(_))).count();
-    match stages[..selecting].last_mut() {
-        Some(PipelineStage::Spanset(SpansetExpr::Filter(filter))) => {
-            let terms = [filter.clone(), condition.clone()];
-            *filter = FieldExpr::and(terms.into_iter().filter(|term| *term != FieldExpr::TRUE));
-        }
-        _ => {
-            stages.insert(selecting, PipelineStage::Spanset(SpansetExpr::Filter(condition.clone())))
-        }
-    }
-}
-
-fn restrict_metrics(expr: &mut MetricsExpr, condition: &FieldExpr) {
-    match expr {
-        MetricsExpr::Query(query) => restrict_pipeline(&mut query.pipeline, condition),
-        MetricsExpr::Number(_) => {}
-        MetricsExpr::Arithmetic { left, right, .. } => {
-            restrict_metrics(left, condition);
-            restrict_metrics(right, condition);
-        }
-        MetricsExpr::Rank { input, .. }
-        | MetricsExpr::Threshold { input, .. }
-        | MetricsExpr::Count { input } => {
-            restrict_metrics(input, condition);
-        }
-    }
 }
 
 #[cfg(test)]

@@ -1,17 +1,23 @@
 //! `clew changes`: requests the releases and other changes of a window, and formats them as text.
+//! `clew changes check` tells a pipeline whether a version is worse than the old one.
 
 use clew_api::changes::{
-    ChangesQuery, ChangesResponse, ComparedOperation, ComparedRelease, Release, VersionStats,
+    ChangesQuery, ChangesResponse, ComparedOperation, ComparedRelease, Release, ReleaseCheck,
+    ReleaseCheckQuery, ReleaseCheckResult, VersionStats,
 };
 use clew_api::figure::format_percentage;
 use clew_api::{ESTIMATE_NOTE, ScopeLabels, variant_name};
 use clew_status::table::format_table;
+use serde::Deserialize as _;
+use serde_json::Value;
 
-use crate::api_client::ui_link;
-use crate::cli::ComparisonArgs;
-use crate::comparison::{fetch_report, resolve_periods};
+use crate::api_client::{ui_link, unexpected_response};
+use crate::cli::{ComparisonArgs, ReleaseCheckArgs};
+use crate::comparison::{fetch_report, fetch_response, resolve_periods};
+use crate::health::CommandOutput;
 use crate::query::{QueryCommandError, QueryReport};
-use crate::terminal::escape;
+use crate::slo::EXIT_UNKNOWN;
+use crate::terminal::{escape, format_pretty_json};
 
 /// Number of operations that are printed for a release.
 const OPERATIONS_MAX: usize = 5;
@@ -38,6 +44,45 @@ pub async fn run(args: ComparisonArgs) -> Result<QueryReport, QueryCommandError>
         format_changes(response, &link)
     };
     fetch_report(&args.api, args.json, &query, format).await
+}
+
+/// Checks a version. The exit codes are those of `clew slo check`.
+pub async fn check(args: ReleaseCheckArgs) -> Result<CommandOutput, String> {
+    let (text, exit_code, error) = match fetch_check(args).await {
+        Ok((text, ReleaseCheckResult::Passed)) => (text, 0, None),
+        Ok((text, ReleaseCheckResult::Failed)) => (text, 1, None),
+        Ok((text, ReleaseCheckResult::Unknown)) => (text, EXIT_UNKNOWN, None),
+        Err(error @ QueryCommandError::Invalid(_)) => {
+            (String::new(), error.exit_code(), Some(error.to_string()))
+        }
+        Err(error) => (String::new(), EXIT_UNKNOWN, Some(error.to_string())),
+    };
+    Ok(CommandOutput { text, error, exit_code })
+}
+
+async fn fetch_check(
+    ReleaseCheckArgs { version, against, requests_min, comparison: args }: ReleaseCheckArgs,
+) -> Result<(String, ReleaseCheckResult), QueryCommandError> {
+    let query = ReleaseCheckQuery {
+        service: args.service.clone().unwrap_or_default(),
+        version,
+        against,
+        requests_min,
+        comparison: resolve_periods(&args)?,
+        scope: args.scope.to_query(),
+    };
+    let json: Value = fetch_response(&args.api, &query).await?;
+    let check = ReleaseCheck::deserialize(&json).map_err(|error| unexpected_response(&error))?;
+    if args.json {
+        return Ok((format_pretty_json(&json), check.result));
+    }
+    let link = |release: &Release| {
+        let scope = release.scope().to_query();
+        ui_link(&args.api, &service_page(&release.service), &Vec::from_iter(scope.parameters()))
+    };
+    let verdict = format!("{}: {}\n", variant_name(check.result), escape(&check.reason));
+    let releases = check.releases.iter().map(|release| format_release(release, &link));
+    Ok((Vec::from_iter(std::iter::once(verdict).chain(releases)).join("\n"), check.result))
 }
 
 /// The page of a service in the web UI, with its name as one segment of the path.

@@ -4,8 +4,11 @@ use clew_api::params::TimeRangeParams;
 use clew_api::{ApiQuery, ComparisonQuery, PartialNotice, to_parameters};
 use clew_client::port::RequiredPort;
 use reqwest::Method;
+use serde::Deserialize as _;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
 
-use crate::api_client::ApiClient;
+use crate::api_client::{ApiClient, unexpected_response};
 use crate::cli::{ApiArgs, ComparisonArgs, absolute_range, parse_time};
 use crate::query::{QueryCommandError, QueryReport};
 use crate::terminal::{escape_lines, format_pretty_json};
@@ -32,6 +35,20 @@ pub(crate) async fn fetch_report<Q: ApiQuery>(
     query: &Q,
     format: impl FnOnce(&Q::Response) -> String,
 ) -> Result<QueryReport, QueryCommandError> {
+    let json: Value = fetch_response(api, query).await?;
+    let invalid = |error: serde_json::Error| unexpected_response(&error);
+    let text = match is_json {
+        true => format_pretty_json(&json),
+        false => format(&Q::Response::deserialize(&json).map_err(invalid)?),
+    };
+    Ok(QueryReport::from_response(text, &PartialNotice::deserialize(&json).map_err(invalid)?))
+}
+
+/// The response to a query, as its own type or as JSON.
+pub(crate) async fn fetch_response<Q: ApiQuery, T: DeserializeOwned>(
+    api: &ApiArgs,
+    query: &Q,
+) -> Result<T, QueryCommandError> {
     let (path, parameters) = (Q::PATH, to_parameters(query));
     let client = ApiClient::new(api)?;
     let response = client.send(client.request(Method::GET, path, &parameters)).await?;
@@ -43,9 +60,5 @@ pub(crate) async fn fetch_report<Q: ApiQuery>(
     if response.status == 400 {
         return Err(QueryCommandError::Invalid(escape_lines(&response.text())));
     }
-    let text = match is_json {
-        true => format_pretty_json(&client.decode(&response)?),
-        false => format(&client.decode(&response)?),
-    };
-    Ok(QueryReport::from_response(text, &client.decode::<PartialNotice>(&response)?))
+    Ok(client.decode(&response)?)
 }

@@ -5,6 +5,7 @@ use std::io::Cursor;
 use std::time::Duration;
 
 use clew_api::cluster::ClusterStatus;
+use clew_api::documents::DocumentKind;
 use clew_api::incidents::{IncidentsQuery, IncidentsResponse};
 use clew_api::{ApiQuery as _, variant_name};
 use clew_client::import::{BatchSender, import_file};
@@ -52,8 +53,8 @@ pub async fn run(args: DemoArgs, out: &mut dyn FnMut(&str)) -> Result<(), QueryC
     })?;
     out(&format!("Loaded {spans} spans and {logs} log records.\n"));
     if let Some(client) = &client {
-        if let Err(error) = add_slos(client).await {
-            print_note(&format!("going on without SLOs: {error}"));
+        if let Err(error) = add_documents(client).await {
+            print_note(&format!("going on without SLOs and other documents: {error}"));
         }
         out(&format!("Open {}\n", ui_link(&api, "", &[])));
     }
@@ -98,12 +99,31 @@ fn api_args(args: &DemoArgs) -> ApiArgs {
     ApiArgs { server, caller: args.caller.clone() }
 }
 
-async fn add_slos(client: &ApiClient<'_>) -> Result<(), String> {
-    for (name, operation, faster_than) in SLOS {
+/// Adds what a team would have written: SLOs, a board, an alert rule and a marker.
+async fn add_documents(client: &ApiClient<'_>) -> Result<(), String> {
+    let slos = SLOS.map(|(name, operation, faster_than)| {
         let slo = json!({"service": "frontend", "environment": "production", "operation": operation,
                          "faster_than": faster_than, "target": 99});
-        let request = client.request(Method::PUT, &format!("/api/slos/{name}"), NO_PARAMETERS);
-        client.fetch_text(request.body(slo.to_string())).await?;
+        (DocumentKind::Slo, name, slo)
+    });
+    let failures =
+        "{ status = error && kind = server } | count_over_time() by (resource.service.name)";
+    let checkout = r#"{ resource.service.name = "frontend" && name = "POST /checkout" }"#;
+    let board = json!({"description": "What the shop's team looks at first", "panels": [
+        {"title": "Failed requests", "query": failures},
+        {"title": "Latency of checkouts", "query": format!("{checkout} | quantile_over_time(duration, .5, .99)")},
+        {"title": "Slow traces", "query": "{ kind = server && duration > 1s }"},
+    ]});
+    let rule = json!({"query": format!("{failures} > 5"), "window": "10m"});
+    let marker = json!({"text": "free shipping is on", "type": "flag", "time": "now-40m"});
+    let others = [
+        (DocumentKind::Board, "demo-shop", board),
+        (DocumentKind::AlertRule, "demo-failures", rule),
+        (DocumentKind::Marker, "demo-flag", marker),
+    ];
+    for (kind, name, content) in slos.into_iter().chain(others) {
+        let request = client.request(Method::PUT, &kind.path(name), &[("author", "demo")]);
+        client.fetch_text(request.body(content.to_string())).await?;
     }
     Ok(())
 }

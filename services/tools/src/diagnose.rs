@@ -72,6 +72,10 @@ fn format_diagnosis(
             format!("These are the worst {shown} of {all} causes; {advice}."),
         ]);
     }
+    if !response.markers.is_empty() {
+        lines.extend([String::new(), "Markers".to_owned()]);
+        lines.extend(response.markers.iter().map(|marker| format!("   {}  {marker}", marker.time)));
+    }
     if causes.is_empty() && *requests > 0 {
         lines.extend([String::new(), format!("{requests} requests from {since} to {until}")]);
     }

@@ -3,6 +3,7 @@
 //! Errors are messages for the user.
 
 mod address;
+pub mod alerts;
 mod api_client;
 pub mod blocks;
 pub mod catalog;
@@ -13,6 +14,7 @@ mod comparison;
 pub mod delete;
 pub mod demo;
 pub mod diagnose;
+pub mod documents;
 mod drain;
 pub mod errors;
 pub mod explain;
@@ -21,6 +23,7 @@ pub mod fsck;
 pub mod health;
 pub mod import;
 pub mod incidents;
+pub mod mark;
 mod metastore;
 pub mod migrate;
 pub mod mute;

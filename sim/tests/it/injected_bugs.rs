@@ -46,6 +46,7 @@ fn cheapest_options(name: &str) -> &'static str {
         "watcher_forgets" | "mute_covers_incident" | "wait_for_bucket" => {
             "--layout single --seconds 5 --from 3"
         }
+        "document_forgets_versions" | "partial_result_resolves" => "--layout single --seconds 5",
         "slo_forgets" => "--layout single --seconds 20 --from 5",
         "thinned_is_whole" | "sample_parts" | "parts_within_horizon" => "--layout single",
         "proposal_outlives_term" | "restore_without_pause" | "turns_in_order" => {

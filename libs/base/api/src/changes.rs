@@ -191,7 +191,58 @@ pub enum PresenceTransition {
     Vanished,
 }
 
+/// Check whether a version is worse than another
+///
+/// It compares the errors and the latency of each operation that both versions have served: at the
+/// same time if they run side by side, and otherwise one after the other.
+#[derive(Debug, Clone, Default, PartialEq, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS), ts(optional_fields))]
+pub struct ReleaseCheckQuery {
+    /// The name of the service.
+    pub service: String,
+    /// The version to check. It must have requests in the time range.
+    pub version: String,
+    /// The version to compare with; by default, the one that it has replaced, or else the busiest other one.
+    pub against: Option<String>,
+    /// To pass, both versions need so many requests to the same operations. By default, 100.
+    pub requests_min: Option<u64>,
+    #[serde(flatten)]
+    pub comparison: ComparisonQuery,
+    #[serde(flatten)]
+    pub scope: ScopeQuery,
+}
+
+impl ApiQuery for ReleaseCheckQuery {
+    const PATH: &str = "/api/release-check";
+    type Response = ReleaseCheck;
+}
+
+/// The verdict on a version.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS), ts(optional_fields))]
+pub struct ReleaseCheck {
+    pub result: ReleaseCheckResult,
+    /// Why, in one sentence.
+    pub reason: String,
+    /// One for each environment and namespace in which the version runs.
+    pub releases: Vec<ComparedRelease>,
+    #[serde(flatten)]
+    pub partial: PartialNotice,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS))]
+#[serde(rename_all = "snake_case")]
+pub enum ReleaseCheckResult {
+    /// It has more errors, or is slower.
+    Failed,
+    /// There are too few requests, or some could not be read.
+    Unknown,
+    Passed,
+}
+
 #[cfg(test)]
 pub(crate) fn describe(api: &mut crate::generate::ApiDescription) {
+    api.query::<ReleaseCheckQuery>("checkRelease", "Metrics");
     api.query::<ChangesQuery>("listChanges", "Metrics");
 }

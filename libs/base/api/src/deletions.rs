@@ -44,7 +44,7 @@ pub struct DeletionResponse {
     /// Whether there may be more series.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub more_series: Option<bool>,
-    /// The sampling rules, mute rules and SLOs that still contain a deleted value.
+    /// The sampling rules, mute rules and documents that still contain a deleted value.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[cfg_attr(test, ts(as = "Option<_>"))]
     pub warnings: Vec<String>,

@@ -85,6 +85,10 @@ pub struct DiagnoseResponse {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(extend("format" = "date-time")))]
     pub silent_since: Option<String>,
+    /// The latest markers from half an hour before `start` to `end`, the oldest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[cfg_attr(test, ts(as = "Option<_>"))]
+    pub markers: Vec<crate::markers::MarkerReport>,
     #[serde(flatten)]
     pub partial: PartialNotice,
 }

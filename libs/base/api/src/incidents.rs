@@ -248,6 +248,7 @@ pub struct IncidentTimelineEntry {
     pub at: String,
     /// What the spans show: `release`, `onset` or `recovery`. Or what Clew or a user did, such as
     /// `opened`, `cause_changed`, `worsened`, `muted`, `unmuted`, `ended`, `reopened` or `accepted`.
+    /// Or the type of a marker: `deploy`, `flag` or `note`.
     pub kind: String,
     pub text: String,
 }

@@ -15,16 +15,19 @@ mod query;
 mod scalar;
 mod scope;
 
+pub mod alert_rules;
 pub mod changes;
 pub mod cluster;
 pub mod deletions;
 pub mod diagnose;
 pub mod diff;
+pub mod documents;
 pub mod errors;
 pub mod figure;
 pub mod import;
 pub mod incidents;
 pub mod link;
+pub mod markers;
 pub mod metrics;
 pub mod mutes;
 pub mod operation_tree;
@@ -54,14 +57,17 @@ pub use self::scope::{ScopeLabels, ScopeQuery};
 
 #[cfg(test)]
 const MODULES: &[fn(&mut generate::ApiDescription)] = &[
+    alert_rules::describe,
     changes::describe,
     cluster::describe,
     deletions::describe,
     diagnose::describe,
     diff::describe,
+    documents::describe,
     errors::describe,
     import::describe,
     incidents::describe,
+    markers::describe,
     metrics::describe,
     mutes::describe,
     operation_tree::describe,

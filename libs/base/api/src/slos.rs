@@ -165,6 +165,12 @@ pub struct SloDefinition {
     /// A TraceQL filter that selects the requests instead.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub filter: Option<String>,
+    /// A TraceQL filter for the good requests. By default, those that did not fail.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub good: Option<String>,
+    /// A TraceQL filter for the bad requests, instead of `good`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub bad: Option<String>,
     /// The longest duration of a good request, such as `500ms`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub faster_than: Option<String>,

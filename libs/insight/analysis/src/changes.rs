@@ -1,5 +1,6 @@
 //! Finds out what changed: reads the rollups, and the spans of services whose version they lack.
 
+mod gate;
 mod span_versions;
 
 use std::ops::Range;
@@ -22,6 +23,7 @@ use clew_runtime::ServiceError;
 use clew_runtime::memory_budget::{self, MemoryReservation};
 use clew_traceql::conditions::{all_of, equals};
 
+pub use self::gate::{ReleaseGate, ReleaseGateReport, check_release};
 use self::span_versions::{SpanVersionReader, request_filter};
 use crate::reader::TenantReader;
 use crate::requests::select_counts;

@@ -17,7 +17,10 @@ pub use comparison::{
     RequestCounts, RequestStats, operation_stats,
 };
 pub use presence::{PresenceChange, PresenceTransition};
-pub use releases::{ServiceRelease, continue_canary, find_releases, find_undated_versions};
+pub use releases::{
+    ServiceRelease, continue_canary, count_services_with, find_releases, find_undated_versions,
+    name_releases,
+};
 pub use timeline::{ChangeTimeline, StepCounts};
 pub use topology::{Dependency, OperationChanges, ServiceOperation, ServiceTraffic};
 pub use versions::{VersionTable, VersionTraffic, is_entry_kind};

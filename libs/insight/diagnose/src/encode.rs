@@ -70,6 +70,7 @@ pub fn build_response(diagnosis: &Diagnosis, partial: PartialNotice) -> Diagnose
         causes: causes.iter().map(cause_report).collect(),
         causes_left_out: Some(overview.causes_left_out).filter(|count| *count > 0),
         explained: rounded_share(diagnosis.explained, 2),
+        markers: Vec::new(),
         headline: diagnosis.headline(),
         verdict: diagnosis.verdict(),
         breakdown: changed.breakdown.as_ref().map(|of| ChangeBreakdown {

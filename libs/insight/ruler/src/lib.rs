@@ -1,7 +1,9 @@
-//! Evaluates SLOs, sends their alerts to Alertmanager, and sends span metrics by remote write. It
+//! Evaluates SLOs and alert rules, sends their alerts, and sends span metrics by remote write. It
 //! runs inside of queriers, and one of them at a time holds the lease for each task.
 
+mod alert_rule;
 mod config;
+mod documents;
 mod evidence;
 pub mod http_client;
 mod incidents;
@@ -15,6 +17,7 @@ mod sampler_wait;
 mod slo;
 mod tasks;
 
+pub use alert_rule::{AlertRule, prometheus_labels};
 pub use config::{
     IncidentsConfig, MuteConfig, ReceiverConfig, RemoteWriteConfig, RulerConfig, SloConfig,
 };

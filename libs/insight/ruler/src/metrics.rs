@@ -19,6 +19,8 @@ pub(crate) struct RulerMetrics {
     pub(crate) webhook_requests: IntCounterVec,
     /// By outcome.
     pub(crate) notification_rounds: IntCounterVec,
+    /// By outcome.
+    pub(crate) rule_evaluations: IntCounterVec,
     pub(crate) slo_errors: IntGauge,
     /// By outcome.
     pub(crate) slo_evaluations: IntCounterVec,
@@ -70,6 +72,12 @@ impl RulerMetrics {
                 metrics,
                 "clew_querier_notification_rounds_total",
                 "Rounds in which the incidents were read for notifications, by outcome: done or failed.",
+                &["done", "failed"],
+            ),
+            rule_evaluations: outcome_counters(
+                metrics,
+                "clew_querier_alert_rule_evaluations_total",
+                "Evaluations of single alert rules, by outcome: done, or failed if they have failed or are partial.",
                 &["done", "failed"],
             ),
             slo_errors: metrics.gauge(

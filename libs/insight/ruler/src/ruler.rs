@@ -8,6 +8,7 @@ use clew_coordinator::{QueryCoordinator, ReadFreshness};
 use clew_model::TenantId;
 use clew_runtime::Deps;
 
+use crate::alert_rule::AlertRuleStates;
 use crate::config::RulerConfig;
 use crate::http_client::HttpClient;
 use crate::metrics::RulerMetrics;
@@ -18,13 +19,14 @@ use crate::slo::state::SloState;
 /// more than one read a minute. But they use the head sums that dashboards have just caused.
 const MAX_AGE: Duration = Duration::from_secs(5);
 
-/// Keeps the SLOs of all tenants, and runs the periodic tasks of a querier.
+/// Keeps the SLOs and alert rules of all tenants, and runs the periodic tasks of a querier.
 pub struct Ruler {
     pub(crate) config: RulerConfig,
     pub(crate) deps: Deps,
     pub(crate) coordinator: Arc<QueryCoordinator>,
     pub(crate) metrics: RulerMetrics,
     pub(crate) slos: SloState,
+    pub(crate) alert_rules: AlertRuleStates,
     pub(crate) owners: OwnerCache,
     /// Set when the tasks start, if they may send requests.
     pub(crate) http_client: OnceLock<Arc<dyn HttpClient>>,
@@ -39,6 +41,7 @@ impl Ruler {
             coordinator,
             metrics,
             slos: SloState::default(),
+            alert_rules: AlertRuleStates::default(),
             owners: OwnerCache::default(),
             http_client: OnceLock::new(),
         }

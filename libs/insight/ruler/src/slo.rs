@@ -2,14 +2,11 @@
 //! [records] when requested. One querier at a time monitors them and sends alerts to Alertmanager.
 
 pub(crate) mod alert_rules;
-mod alert_senders;
-mod alert_states;
 pub(crate) mod alerts;
 mod causes;
 mod deletions;
 mod files;
 mod histories;
-mod open_alerts;
 pub(crate) mod recorder;
 mod records;
 mod registry;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use clew_runtime::StopToken;
 use futures::future::BoxFuture;
 
+use crate::alert_rule;
 use crate::http_client::HttpClient;
 use crate::incidents::watcher;
 use crate::notify;
@@ -28,6 +29,7 @@ impl Ruler {
                 Box::pin(notify::incidents::run(self, stop)),
                 remote_write::run(self, stop),
                 alerts::run(self, stop),
+                Box::pin(alert_rule::notifier::run(self, stop)),
                 recorder::run(self, stop)
             );
         })

@@ -43,7 +43,7 @@ pub fn read_one(name: &str, document: &Value) -> Result<(Slo, Value), SloError> 
 }
 
 /// The keys of an SLO; in files there is also `tenant`.
-pub(crate) const SLO_KEYS: [&str; 11] = [
+pub(crate) const SLO_KEYS: [&str; 13] = [
     "name",
     "description",
     "service",
@@ -51,6 +51,8 @@ pub(crate) const SLO_KEYS: [&str; 11] = [
     "environment",
     "operation",
     "filter",
+    "good",
+    "bad",
     "faster_than",
     "target",
     "window",
@@ -101,7 +103,8 @@ impl<'a> DocumentMapping<'a> {
             false => total,
         };
         let limit = self.duration("faster_than", "ms")?;
-        let good = good_filter(&total, limit).map_err(|error| self.error("filter", error))?;
+        let good = good_filter(&total, &self.success_condition()?, limit)
+            .map_err(|error| self.error("filter", error))?;
         let window = self.window("window")?.unwrap_or(WINDOW);
         let (target, note) = self.target("target", TargetUnit::PercentOrRatio)?;
         Ok(Slo {
@@ -121,6 +124,21 @@ impl<'a> DocumentMapping<'a> {
             name,
             notes: note.into_iter().collect(),
         })
+    }
+
+    /// The condition for the requests that count as a success, however long they took.
+    fn success_condition(&self) -> Result<String, SloError> {
+        let filter = |key: &str| {
+            let parse =
+                |text: String| RequestFilter::parse(&text).map_err(|of| self.error(key, of));
+            self.text(key)?.map(parse).transpose()
+        };
+        match (filter("good")?, filter("bad")?) {
+            (Some(_), Some(_)) => Err(self.error("bad", "give either good or bad")),
+            (Some(good), None) => Ok(format!("({})", good.condition())),
+            (None, Some(bad)) => Ok(format!("!({})", bad.condition())),
+            (None, None) => Ok("status != error".to_owned()),
+        }
     }
 
     /// The mapping under a key.
@@ -235,6 +253,18 @@ mod tests {
         );
         assert_eq!((slos[1].service.as_str(), slos[1].requests_min), ("all", 5));
         assert_eq!(slos[1].tenant.as_deref(), Some("a"));
+    }
+
+    #[test]
+    fn a_filter_can_say_which_requests_are_good_or_bad() {
+        let read = |key: &str| {
+            let document = json!({"filter": "{ .a }", key: "{ .b || .c }", "target": 99});
+            read_one("a", &document).unwrap().0.good
+        };
+        assert_eq!(read("good"), RequestFilter::parse("{ .a && (.b || .c) }").unwrap());
+        assert_eq!(read("bad"), RequestFilter::parse("{ .a && !(.b || .c) }").unwrap());
+        let both = json!({"service": "a", "good": "{}", "bad": "{}", "target": 99});
+        assert!(read_one("a", &both).unwrap_err().to_string().contains("either good or bad"));
     }
 
     #[test]

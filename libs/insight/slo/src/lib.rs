@@ -34,4 +34,4 @@ pub use self::files::{SloFile, SloFileDiagnostic, read_files};
 pub use self::history::{MinuteRange, RollupBySeries, SloHistory};
 pub use self::indicator::RollupIndicator;
 pub use self::record::{RecordedHistory, StoredSpanCounts};
-pub use self::selection::RequestFilter;
+pub use self::selection::{RequestFilter, required_value};

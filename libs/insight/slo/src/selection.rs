@@ -65,7 +65,7 @@ impl RequestFilter {
 }
 
 /// The text that every matching span has in one of the fields.
-fn required_value<'a>(expr: &'a FieldExpr, fields: &[String]) -> Option<&'a Arc<str>> {
+pub fn required_value<'a>(expr: &'a FieldExpr, fields: &[String]) -> Option<&'a Arc<str>> {
     match expr {
         FieldExpr::And(terms) => terms.iter().find_map(|term| required_value(term, fields)),
         FieldExpr::Or(terms) => {
@@ -138,15 +138,13 @@ pub(crate) fn service_filter(
     format!("{{ {} }}", terms.join(" && "))
 }
 
-/// The spans of `total` that did not fail, and took no longer than `limit`.
+/// The spans of `total` that meet the condition `success`, and took no longer than `limit`.
 pub(crate) fn good_filter(
     total: &RequestFilter,
+    success: &str,
     limit: Option<Duration>,
 ) -> Result<RequestFilter, String> {
     let inner = total.condition();
     let limit = limit.map(|limit| format!(" && duration <= {}ns", limit.as_nanos()));
-    RequestFilter::parse(&format!(
-        "{{ ({inner}) && status != error{} }}",
-        limit.unwrap_or_default()
-    ))
+    RequestFilter::parse(&format!("{{ ({inner}) && {success}{} }}", limit.unwrap_or_default()))
 }

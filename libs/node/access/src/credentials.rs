@@ -210,7 +210,8 @@ impl Credential {
         }
         if rights.is_empty() {
             return Err(
-                "no rights: list some of write, read, delete, mute, operate and monitor".to_owned()
+                "no rights: list some of write, read, delete, mute, annotate, operate and monitor"
+                    .to_owned(),
             );
         }
         let expires = expires.as_deref().map(parse_expiry).transpose()?;

@@ -25,8 +25,10 @@ pub enum Permission {
     Delete,
     /// Mute incidents, error groups and services.
     Mute,
-    /// Set the SLOs and sampling rules of tenants, and flush. Includes [`Permission::Monitor`] and
-    /// [`Permission::Mute`].
+    /// Change boards, markers and notes.
+    Annotate,
+    /// Set the SLOs, alert rules and sampling rules of tenants, and flush. Includes
+    /// [`Permission::Monitor`], [`Permission::Mute`] and [`Permission::Annotate`].
     Operate,
     /// Read the metrics and the status of the cluster.
     Monitor,
@@ -34,11 +36,12 @@ pub enum Permission {
 
 impl Permission {
     /// All permissions.
-    pub const ALL: [Permission; 6] = [
+    pub const ALL: [Permission; 7] = [
         Permission::Write,
         Permission::Read,
         Permission::Delete,
         Permission::Mute,
+        Permission::Annotate,
         Permission::Operate,
         Permission::Monitor,
     ];
@@ -50,6 +53,7 @@ impl Permission {
             Permission::Read => "read",
             Permission::Delete => "delete",
             Permission::Mute => "mute",
+            Permission::Annotate => "annotate",
             Permission::Operate => "operate",
             Permission::Monitor => "monitor",
         }
@@ -59,7 +63,7 @@ impl Permission {
     pub fn includes(self, other: Permission) -> bool {
         self == other
             || self == Permission::Operate
-                && matches!(other, Permission::Monitor | Permission::Mute)
+                && matches!(other, Permission::Monitor | Permission::Mute | Permission::Annotate)
     }
 
     /// Whether an entry with this permission has to list tenants.
@@ -84,7 +88,7 @@ impl FromStr for Permission {
             .find(|permission| text.eq_ignore_ascii_case(permission.as_str()));
         found.ok_or_else(|| {
             format!(
-                "unknown permission {text:?}: use write, read, delete, mute, operate or monitor"
+                "unknown permission {text:?}: use write, read, delete, mute, annotate, operate or monitor"
             )
         })
     }

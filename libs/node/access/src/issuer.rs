@@ -36,7 +36,7 @@ pub struct JwtConfig {
     /// Where the provider has its public keys (JWKS): an `https://` address, or a file. Empty:
     /// Clew finds them by OpenID Connect Discovery from the issuer.
     pub keys: String,
-    /// Claim that lists permissions: `write`, `read`, `mute`, `delete`, `operate`, `monitor`. Other words
+    /// Claim that lists permissions: `write`, `read`, `mute`, `annotate`, `delete`, `operate`, `monitor`. Other words
     /// in it are ignored. `a.b` stands for `b` within `a`; keys may contain dots themselves.
     pub rights_claim: String,
     /// Permissions of tokens without that claim.

@@ -34,8 +34,8 @@ pub use host::{AllowedHosts, is_loopback_host, requested_host};
 pub use issuer::{JwtConfig, JwtIssuer};
 pub use keys::{JwksError, SigningKeys};
 pub use routes::{
-    AccessRequirement, DELETE, MONITOR, MUTE, OPERATE, READ, Route, RouteAccess, RouteTable, WRITE,
-    otlp_requirement, zipkin_requirement,
+    ANNOTATE, AccessRequirement, DELETE, MONITOR, MUTE, OPERATE, READ, Route, RouteAccess,
+    RouteTable, WRITE, otlp_requirement, zipkin_requirement,
 };
 pub use site::check_site;
 pub use token::{ApiToken, TokenHash, TokenHashError};

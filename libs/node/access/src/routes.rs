@@ -22,8 +22,8 @@ impl AccessRequirement {
     /// Whether the request deletes data, or changes rules or the cluster.
     pub const fn is_change(self) -> bool {
         use AccessRequirement::{Cluster, Tenant};
-        use Permission::{Delete, Mute, Operate};
-        matches!(self, Tenant(Delete | Mute | Operate) | Cluster(Operate))
+        use Permission::{Annotate, Delete, Mute, Operate};
+        matches!(self, Tenant(Delete | Mute | Annotate | Operate) | Cluster(Operate))
     }
 }
 
@@ -31,6 +31,7 @@ pub const READ: AccessRequirement = AccessRequirement::Tenant(Permission::Read);
 pub const WRITE: AccessRequirement = AccessRequirement::Tenant(Permission::Write);
 pub const DELETE: AccessRequirement = AccessRequirement::Tenant(Permission::Delete);
 pub const MUTE: AccessRequirement = AccessRequirement::Tenant(Permission::Mute);
+pub const ANNOTATE: AccessRequirement = AccessRequirement::Tenant(Permission::Annotate);
 pub const OPERATE: AccessRequirement = AccessRequirement::Tenant(Permission::Operate);
 pub const MONITOR: AccessRequirement = AccessRequirement::Cluster(Permission::Monitor);
 

@@ -1,6 +1,7 @@
-//! Operations that change the catalog: deletions, sampling rules, SLOs and leases.
+//! Operations that change the catalog: deletions, sampling rules, documents and leases.
 
 pub(crate) mod deletion;
+pub(crate) mod documents;
 mod erasure;
 mod incidents;
 mod name_query;

@@ -51,6 +51,7 @@ mod split;
 mod timeout;
 
 pub use admin::deletion::{DeletionHook, DeletionResult};
+pub use admin::documents::{DocumentFilter, DocumentListing};
 pub use admin::named_values::{NameDeletionResult, NameFilter};
 pub use admin::series_deletion::SeriesDeletionRequest;
 pub use admin::slos::{RecountBounds, StoredRecords};

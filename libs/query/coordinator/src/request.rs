@@ -1,6 +1,7 @@
 //! Validated requests: the interface between the APIs and the coordinator.
 
 pub mod metrics;
+pub mod restriction;
 
 use std::collections::{BTreeMap, BTreeSet};
 

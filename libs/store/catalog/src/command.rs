@@ -6,6 +6,7 @@ use clew_model::{TenantId, TraceId, UnixNanos};
 use clew_ring::{NodeId, ShardId};
 
 use crate::compaction::TenantSettings;
+use crate::document::SetDocument;
 use crate::erasure::ConfirmErased;
 use crate::evidence::{
     BeginEvidence, CommitEvidence, ConfirmBackupsPruned, DropEvidence, EvidenceOutcome,
@@ -367,16 +368,6 @@ pub struct SetTenantAlias {
     pub replaces: bool,
 }
 
-/// Sets an SLO of a tenant, or removes it if the document is empty.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct SetSlo {
-    pub tenant: TenantId,
-    pub name: String,
-    pub document: String,
-    /// If set, the command is refused unless the SLO still has this version.
-    pub replaces: Option<SettingVersion>,
-}
-
 /// Overrides the configured sampling rules of a tenant. `None` removes the override.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SetSampling {
@@ -462,7 +453,7 @@ pub enum CatalogCommand {
     AcquireLease(AcquireLease),
     SetTenantLimits(SetTenantLimits),
     SetTenantAlias(SetTenantAlias),
-    SetSlo(SetSlo),
+    SetDocument(SetDocument),
     SetSampling(SetSampling),
     RecordSlo(RecordSlo),
     ResumeRetention(ResumeRetention),
@@ -517,11 +508,11 @@ impl CatalogCommand {
             CatalogCommand::AcquireLease(_) => FeatureLevel::LEASES,
             CatalogCommand::SetTenantLimits(_) => FeatureLevel::TENANT_LIMITS,
             CatalogCommand::SetTenantAlias(_) => FeatureLevel::TENANT_ALIAS,
-            CatalogCommand::SetSlo(SetSlo { replaces: Some(_), .. })
-            | CatalogCommand::SetSampling(SetSampling { replaces: Some(_), .. }) => {
+            CatalogCommand::SetSampling(SetSampling { replaces: Some(_), .. }) => {
                 FeatureLevel::CONDITIONAL_SETTINGS
             }
-            CatalogCommand::SetSlo(_) => FeatureLevel::SLO_API,
+            CatalogCommand::SetDocument(set) if set.is_plain_slo() => FeatureLevel::SLO_API,
+            CatalogCommand::SetDocument(_) => FeatureLevel::DOCUMENTS,
             CatalogCommand::RecordSlo(_) => FeatureLevel::SLO_RECORDS,
             CatalogCommand::SetSampling(_) => FeatureLevel::SAMPLING_API,
             CatalogCommand::ResumeRetention(_) => FeatureLevel::RETENTION_PAUSE,
@@ -603,7 +594,7 @@ requests! {
     AcquireLease => LeaseOutcome, CommandOutcome::Lease(outcome) => outcome;
     SetTenantLimits => (), CommandOutcome::TenantSet => ();
     SetTenantAlias => TenantId, CommandOutcome::TenantAlias(alias) => alias;
-    SetSlo => (), CommandOutcome::TenantSet => ();
+    SetDocument => (), CommandOutcome::TenantSet => ();
     SetMute => (), CommandOutcome::TenantSet => ();
     RecordSlo => (), CommandOutcome::TenantSet => ();
     SetSampling => (), CommandOutcome::TenantSet => ();

@@ -13,7 +13,7 @@
 //! |---|---|
 //! | 1 to 7 | see [`crate::CatalogCommand::feature_level`] |
 //! | 8 | what release 0.5.0 stores and sends; the counting rules V4 |
-//! | 9 | the name by which senders call the single tenant; [`crate::ConfirmErased`]; deletions that spare some texts of incidents; log records keep the flag `sampled`, and dropped ones leave a mark; the counting rules V5 |
+//! | 9 | the name by which senders call the single tenant; [`crate::ConfirmErased`]; [documents](crate::Document) other than the texts of SLOs; deletions that spare some texts of incidents; log records keep the flag `sampled`, and dropped ones leave a mark; the counting rules V5 |
 
 use clew_model::semconv::CountingRules;
 
@@ -73,8 +73,11 @@ impl FeatureLevel {
     pub const DROPPED_LOG_MARKS: FeatureLevel = FeatureLevel(9);
     /// A deletion of traces names the texts of incidents that stay. Earlier releases would drop them.
     pub const SPARED_TEXTS: FeatureLevel = FeatureLevel(9);
-    /// A change of an SLO or of sampling rules can name the version that it replaces.
+    /// A change of sampling rules can name the version that it replaces.
     pub const CONDITIONAL_SETTINGS: FeatureLevel = FeatureLevel(9);
+    /// The catalog stores alert rules, boards and markers. All documents have an author and earlier
+    /// versions, and a change can name the version that it replaces.
+    pub const DOCUMENTS: FeatureLevel = FeatureLevel(9);
     /// Every node knows version 5 of the counting rules.
     pub const COUNTING_RULES_V5: FeatureLevel = FeatureLevel(9);
     /// Blocks have span types, and thus format 4.

@@ -34,6 +34,7 @@ mod clocks;
 mod command;
 mod compaction;
 mod deletion;
+mod document;
 mod erasure;
 mod error;
 mod evidence;
@@ -76,8 +77,8 @@ pub use command::{
     ConfirmDeleted, CreateCluster, DeleteSeries, DeleteTraces, DeletionCounts, DropBlocks,
     ForgetGaps, ForgetNode, InputFailure, IssueReplicaId, LiftQuarantine, OpenShardLog, PlaceShard,
     QuarantineBlock, RaiseFeatureLevel, RecordGap, RecordSlo, RegisterNode, RemoveTenant, RenewJob,
-    ReportLeadership, ResumeRetention, SetNodeState, SetSampling, SetSlo, SetTenant,
-    SetTenantAlias, SetTenantLimits, Unpark,
+    ReportLeadership, ResumeRetention, SetNodeState, SetSampling, SetTenant, SetTenantAlias,
+    SetTenantLimits, Unpark,
 };
 pub use compaction::{
     CompactionJob, DeadObject, FAILURE_COUNT_MAX, FAILURE_WEIGHT_ERROR, FAILURE_WEIGHT_TIMEOUT,
@@ -86,6 +87,10 @@ pub use compaction::{
 };
 pub use deletion::{
     DELETION_NAMES_MAX, DELETION_QUERY_BYTES_MAX, DELETION_TRACES_MAX, Deletion, DeletionScope,
+};
+pub use document::{
+    DOCUMENT_NAME_BYTES_MAX, Document, DocumentKey, DocumentKind, DocumentLimits, DocumentVersion,
+    EARLIER_VERSIONS_MAX, SetDocument,
 };
 pub use erasure::{ConfirmErased, CopyHolder, Erasure, PendingErasures};
 pub use error::CatalogDecodeError;
@@ -133,7 +138,7 @@ pub use skip_index::{
 };
 pub use state::{
     CatalogState, ObjectLiveness, RetentionPause, SAMPLING_BYTES_MAX, SAMPLING_TENANTS_MAX,
-    SLO_BYTES_MAX, SLO_NAME_BYTES_MAX, SLO_RECORD_BYTES_MAX, SLOS_MAX, TENANT_SLOS_MAX,
+    SLO_RECORD_BYTES_MAX,
 };
 pub use timeline::{AgeSource, Timeline};
 pub use topology::{SharedTopology, Topology};

@@ -296,7 +296,7 @@ pub enum CommandOutcome {
     Dropped,
     /// For [`crate::DeleteTraces`] and [`crate::RemoveTenant`].
     Deletion(DeletionOutcome),
-    /// For [`crate::SetTenant`], [`crate::SetTenantLimits`], [`crate::SetSlo`], [`crate::RecordSlo`]
+    /// For [`crate::SetTenant`], [`crate::SetTenantLimits`], [`crate::SetDocument`], [`crate::RecordSlo`]
     /// and [`crate::SetSampling`].
     TenantSet,
     /// For [`crate::RaiseFeatureLevel`]: the level that the cluster has.

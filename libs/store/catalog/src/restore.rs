@@ -383,6 +383,7 @@ impl<'a> CatalogRestorer<'a> {
         // Readers of the lost catalog take a new view.
         state.changes = ChangeLog::starting_after(state.revision);
         state.topology_revision = state.revision;
+        state.mark_documents_changed();
         report.revision = state.revision;
         report.gaps.clone_from(&state.gaps);
         RestoredCatalog { state: self.state, report }

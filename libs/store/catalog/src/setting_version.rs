@@ -1,4 +1,4 @@
-//! Versions of SLOs and sampling rules, by which a change avoids overwriting one that it has not seen.
+//! Versions of documents and sampling rules, by which a change avoids overwriting one that it has not seen.
 
 use twox_hash::XxHash64;
 
@@ -12,8 +12,8 @@ impl SettingVersion {
     /// The version of a setting that does not exist.
     pub const UNSET: SettingVersion = SettingVersion(0);
 
-    /// An empty document stands for no SLO.
-    pub fn of_slo(document: &str) -> SettingVersion {
+    /// An empty text stands for no document.
+    pub fn of_document(document: &str) -> SettingVersion {
         match document {
             "" => SettingVersion::UNSET,
             _ => SettingVersion::of_texts(0, [document]),

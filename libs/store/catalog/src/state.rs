@@ -5,6 +5,7 @@
 
 mod compaction;
 mod deletions;
+mod documents;
 mod erasures;
 mod evidence;
 mod features;
@@ -19,7 +20,6 @@ mod pause;
 mod placement;
 mod sampling;
 mod slo_records;
-mod slos;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -32,6 +32,7 @@ use crate::changes::{CatalogChange, ChangeKind, ChangeLog};
 use crate::command::CatalogCommand;
 use crate::compaction::{CompactionJob, DeadObject, FailureCount, TenantSettings};
 use crate::deletion::Deletion;
+use crate::document::{Document, DocumentKey};
 use crate::evidence::{EvidenceIndex, EvidenceKey, PendingEvidence};
 use crate::feature::FeatureLevel;
 use crate::gap::{DataGap, END_OF_LOG};
@@ -52,7 +53,6 @@ use crate::topology::Topology;
 pub(crate) use logs::{index_object, remove_block};
 pub use sampling::{SAMPLING_BYTES_MAX, SAMPLING_TENANTS_MAX};
 pub use slo_records::SLO_RECORD_BYTES_MAX;
-pub use slos::{SLO_BYTES_MAX, SLO_NAME_BYTES_MAX, SLOS_MAX, TENANT_SLOS_MAX};
 
 /// Maximum length of the name of a worker and of a reason, in bytes.
 const TEXT_BYTES_MAX: usize = 512;
@@ -135,8 +135,7 @@ pub struct CatalogState {
     pub(crate) limits: BTreeMap<TenantId, TenantLimits>,
     /// See [`Topology::tenant_alias`].
     pub(crate) tenant_alias: Option<TenantId>,
-    /// The documents of SLOs, by tenant and name.
-    pub(crate) slos: BTreeMap<(TenantId, String), String>,
+    pub(crate) documents: BTreeMap<DocumentKey, Document>,
     /// The request counts of SLOs, by tenant and key.
     pub(crate) slo_records: BTreeMap<(TenantId, u64), SloRecord>,
     /// By tenant and ID.
@@ -224,7 +223,7 @@ impl CatalogState {
             CatalogCommand::AcquireLease(command) => self.acquire_lease(command),
             CatalogCommand::SetTenantLimits(command) => self.limit_tenant(command),
             CatalogCommand::SetTenantAlias(command) => Ok(self.set_tenant_alias(command)),
-            CatalogCommand::SetSlo(command) => self.set_slo(command),
+            CatalogCommand::SetDocument(command) => self.set_document(command),
             CatalogCommand::RecordSlo(command) => self.record_slo(command),
             CatalogCommand::SetSampling(command) => self.set_sampling(command),
             CatalogCommand::ConfirmErased(command) => Ok(self.confirm_erased(command)),
@@ -260,8 +259,8 @@ impl CatalogState {
         self.topology_revision
     }
 
-    /// The last revision that may have changed the retention, sampling rules, limits or SLOs of a
-    /// tenant.
+    /// The last revision that may have changed the retention, sampling rules, limits or documents of
+    /// a tenant.
     pub fn settings_revision(&self) -> u64 {
         self.settings_revision
     }

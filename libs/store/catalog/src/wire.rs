@@ -11,6 +11,7 @@ pub(crate) mod adapters;
 mod codec;
 mod command;
 mod compaction;
+mod document;
 mod evidence;
 mod incident;
 mod object;

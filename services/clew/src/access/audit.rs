@@ -1,7 +1,8 @@
-//! The audit log: who asked to delete data, or to change the SLOs or sampling rules of a tenant.
+//! The audit log: who asked to delete data, or to change the documents or rules of a tenant, and
+//! whether that has worked.
 
-use axum::http::Uri;
 use axum::http::request::Parts;
+use axum::http::{Method, StatusCode, Uri};
 use clew_access::{AccessRequirement, Permission};
 use clew_net::http_server::ConnectionId;
 
@@ -9,25 +10,45 @@ use clew_net::http_server::ConnectionId;
 const REQUEST_CHARS_MAX: usize = 2_000;
 
 /// Other parameters are left out: the query of a deletion is often the personal datum itself.
-const LOGGED_PARAMETERS: [&str; 4] = ["traceID", "start", "end", "dryRun"];
+const LOGGED_PARAMETERS: [&str; 5] = ["traceID", "start", "end", "dryRun", "dry_run"];
 
-/// Logs an admitted request if it changes the data or the rules of a tenant.
-pub(super) fn log_change(who: &str, requirement: AccessRequirement, head: &Parts) {
+/// A request that was logged, and whose outcome is still to come.
+#[derive(Debug, Clone)]
+pub(super) struct AuditedRequest {
+    who: String,
+    tenant: String,
+    method: Method,
+    request: String,
+}
+
+impl AuditedRequest {
+    pub(super) fn log_outcome(&self, status: StatusCode) {
+        let AuditedRequest { who, tenant, method, request } = self;
+        let (status, succeeded) = (status.as_u16(), status.is_success());
+        tracing::info!(who, tenant, %method, request, status, succeeded, "an audited request has ended");
+    }
+}
+
+/// Logs an admitted request if it changes the data or the rules of a tenant. That cannot wait for the
+/// outcome, because a change may take effect although its client has gone.
+pub(super) fn log_change(
+    who: &str,
+    requirement: AccessRequirement,
+    head: &Parts,
+) -> Option<AuditedRequest> {
     let what = match requirement {
         AccessRequirement::Tenant(Permission::Delete) => "a deletion",
-        AccessRequirement::Tenant(Permission::Mute | Permission::Operate) => "a change",
-        _ => return,
+        AccessRequirement::Tenant(
+            Permission::Mute | Permission::Annotate | Permission::Operate,
+        ) => "a change",
+        _ => return None,
     };
     let tenant =
         head.headers.get(clew_model::TENANT_HEADER).and_then(|tenant| tenant.to_str().ok());
-    tracing::info!(
-        who,
-        peer = peer_address(head),
-        tenant = tenant.unwrap_or_default(),
-        method = %head.method,
-        request = redact_uri(&head.uri),
-        "{what} was requested"
-    );
+    let (tenant, request) = (tenant.unwrap_or_default().to_owned(), redact_uri(&head.uri));
+    let (peer, method) = (peer_address(head), head.method.clone());
+    tracing::info!(who, peer, tenant, %method, request, "{what} was requested");
+    Some(AuditedRequest { who: who.to_owned(), tenant, method, request })
 }
 
 fn redact_uri(uri: &Uri) -> String {

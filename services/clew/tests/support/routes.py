@@ -21,7 +21,8 @@ LINES = [line.split() for line in (Path(__file__).parents[1] / "routes.txt").rea
 # These read no spans, or have a test of their own below.
 NO_QUERIES = {"/", "/{*page}", "/api/archive/{id}", "/api/echo", "/api/openapi.yaml", "/api/status/buildinfo",
               "/api/incidents/{id}", "/api/mutes", "/api/receivers",
-              "/api/pins", "/api/pins/{kind}/{id}", "/api/search/translate",
+              "/api/alert-rules", "/api/alert-rules/{name}", "/api/boards/{name}", "/api/documents", "/api/markers",
+              "/api/markers/{name}", "/api/pins", "/api/pins/{kind}/{id}", "/api/search/translate",
               "/api/sampling", "/api/slos/{name}", "/tempopb.StreamingQuerier/{*method}"}
 QUERIES = [(PORTS[kind][0], path) for kind, path, get, _ in LINES
            if get == "GET=Tenant(Read)" and path not in NO_QUERIES]
@@ -30,6 +31,8 @@ SERIES = "traces_spanmetrics_calls_total"
 API_PARAMETERS = {
     "/api/search": {"q": SELECT, "spss": 100}, "/api/export": {"q": SELECT},
     "/api/operation-tree": {"service": "shop"}, "/api/slo-preview": {"service": "shop", "target": 99},
+    "/api/alert-rule-preview": {"query": "{} | rate() by (instrumentation:name) > 0"},
+    "/api/release-check": {"service": "shop", "version": "1"},
     "/api/sampling/forecast": {"target_percent": 50},
     "/api/metrics": {"q": "{} | rate() by (instrumentation:name)"},
     "/prometheus": {"query": SERIES, "match[]": SERIES, "step": 60}}

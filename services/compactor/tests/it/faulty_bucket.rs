@@ -194,8 +194,8 @@ impl CompactionService for FakeMetastore {
 
     async fn slos(
         &self,
-        _: Call<proto::SlosRequest>,
-    ) -> Result<Response<proto::SlosResponse>, Status> {
+        _: Call<proto::DocumentsRequest>,
+    ) -> Result<Response<proto::DocumentsResponse>, Status> {
         Err(Status::unimplemented("slos"))
     }
 }

@@ -1,14 +1,17 @@
-//! Names the rules and SLOs that still contain what a deletion erases. Changing them would change
+//! Names the rules and documents that still contain what a deletion erases. Changing them would change
 //! which traces stay and who is paged, so that is left to their owners.
 //!
 //! A warning does not quote its rule, because the permission to delete does not include reading.
 
 use std::time::Duration;
 
-use clew_coordinator::DeletedValues;
+use clew_catalog::DocumentKind;
+use clew_coordinator::{DeletedValues, DocumentFilter};
 use clew_incident::MuteRule;
 use clew_model::TenantId;
+use clew_runtime::ServiceError;
 use clew_slo::Slo;
+use serde_json::Value;
 
 use crate::state::QuerierState;
 
@@ -26,7 +29,9 @@ pub(super) async fn find_warnings(
         let sampling = sampling.map(|known| known.rules).unwrap_or_default();
         let mutes = api.ruler.mutes(tenant).await.ok()?;
         let slos = api.ruler.tenant_slos(tenant).await;
-        Some(name_rules(values, &sampling, &mutes, &slos))
+        let mut warnings = name_rules(values, &sampling, &mutes, &slos);
+        warnings.extend(name_documents(api, tenant, values).await.ok()?);
+        Some(warnings)
     };
     let found = api.deps.clock.timeout(TIMEOUT, Box::pin(find)).await.flatten();
     found.unwrap_or_else(|| {
@@ -35,6 +40,37 @@ pub(super) async fn find_warnings(
                 .to_owned(),
         ]
     })
+}
+
+/// The alert rules, boards and markers whose current version has one of the values.
+async fn name_documents(
+    api: &QuerierState,
+    tenant: &TenantId,
+    values: &DeletedValues,
+) -> Result<Vec<String>, ServiceError> {
+    let mut warnings = Vec::new();
+    for kind in [DocumentKind::AlertRule, DocumentKind::Board, DocumentKind::Marker] {
+        for stored in api.coordinator.documents(DocumentFilter::new(tenant, kind)).await?.documents
+        {
+            let content = serde_json::from_str(&stored.content).unwrap_or_default();
+            if values.occur_in_rule(&texts_in(&content)) {
+                let (noun, name) = (kind.noun(), stored.name);
+                warnings.push(format!(
+                    "{noun} {name:?} still contains the value: remove it, because a change keeps \
+                     the earlier version"
+                ));
+            }
+        }
+    }
+    Ok(warnings)
+}
+
+fn texts_in(value: &Value) -> Vec<&str> {
+    match value {
+        Value::Array(items) => items.iter().flat_map(texts_in).collect(),
+        Value::Object(fields) => fields.values().flat_map(texts_in).collect(),
+        other => Vec::from_iter(other.as_str()),
+    }
 }
 
 fn name_rules(

@@ -1,12 +1,8 @@
-//! `/api/slos`: the current state of all SLOs, and management of those that are set by API.
+//! `/api/slos`: the current state of all SLOs.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 use std::time::Duration;
 
-use axum::body::Bytes;
-use axum::extract::{Path, State};
-use axum::response::Response;
 use clew_analysis::TenantReader;
 use clew_analysis::services::list_services;
 use clew_api::params::TimeRangeParams;
@@ -14,24 +10,16 @@ use clew_api::slos::{
     SloFilters, SloHealth, SloReport, SloSource, SloWindow, SlosQuery, SlosResponse,
 };
 use clew_api::{PartialNotice, ScopeLabels};
-use clew_catalog::SettingVersion;
 use clew_coordinator::PartialResult;
 use clew_diagnose::encode::time;
 use clew_model::TenantId;
 use clew_rollup::{Minute, ServiceIdentity, ServiceScope};
 use clew_ruler::SloStatus;
 use clew_slo::{RecordedHistory, Slo, WINDOWS};
-use http::request::Parts;
-use http::{Method, StatusCode};
 
-use crate::http::admission::run_limited;
-use crate::http::body::parse_document;
 use crate::http::error::{ApiError, QueryOutcome};
-use crate::http::precondition::{change_error, check_precondition, with_etag};
 use crate::http::query::QueryHandler;
 use crate::http::query_string::QueryParams;
-use crate::http::response::serialize_json;
-use crate::http::tenant::single_tenant;
 use crate::scope::resolve_scope;
 use crate::services::resolve_minutes;
 use crate::state::QuerierState;
@@ -71,58 +59,6 @@ impl QueryHandler for SlosQuery {
         };
         Ok(PartialResult { value, missing: statuses.missing })
     }
-}
-
-/// `/api/slos/{name}`: `PUT` sets an SLO, `GET` returns its document, `DELETE` removes it.
-pub(crate) async fn handle_slo(
-    State(api): State<Arc<QuerierState>>,
-    Path(name): Path<String>,
-    head: Parts,
-    body: Bytes,
-) -> Response {
-    run_limited(&api, "slo", &head.headers, async {
-        let tenant =
-            single_tenant(&head.headers, &api.config, "an SLO must belong to a single tenant")?;
-        if ![Method::GET, Method::PUT, Method::DELETE].contains(&head.method) {
-            return Err(ApiError::wrong_method("GET, PUT or DELETE"));
-        }
-        let what = format!("the SLO {name:?}");
-        if head.method == Method::PUT {
-            let (slo, mut document) =
-                clew_slo::read_one(&name, &parse_document(&body, "the SLO is")?)
-                    .map_err(|error| ApiError::bad_request(error.to_string()))?;
-            if api.ruler.is_in_files(&tenant, &slo).await {
-                let Slo { service, name, .. } = slo;
-                let message = format!(
-                    "the file in querier.slo.path has an SLO {name:?} of the service {service:?}: \
-                     change it there, or use another name"
-                );
-                return Err(ApiError::new(StatusCode::CONFLICT, message));
-            }
-            let stored = api.ruler.stored_slo(&tenant, &name).await?;
-            let stored = stored.map_or(SettingVersion::UNSET, |(_, version)| version);
-            let replaces = check_precondition(&head.headers, stored, &what)?;
-            let version = api.ruler.set_slo(&tenant, &name, Some(&document), replaces).await;
-            let version = version.map_err(change_error)?;
-            tracing::info!(%tenant, name, "SLO set by API");
-            if !slo.notes.is_empty() {
-                document["warnings"] = slo.notes.into();
-            }
-            return Ok(with_etag(serialize_json(&document)?, version));
-        }
-        let (document, version) = api.ruler.stored_slo(&tenant, &name).await?.ok_or_else(|| {
-            let message = format!("there is no SLO {name:?} that was set by API");
-            ApiError::new(StatusCode::NOT_FOUND, message)
-        })?;
-        if head.method == Method::GET {
-            return Ok(with_etag(serialize_json(&document)?, version));
-        }
-        let replaces = check_precondition(&head.headers, version, &what)?;
-        api.ruler.set_slo(&tenant, &name, None, replaces).await.map_err(change_error)?;
-        tracing::info!(%tenant, name, "SLO removed by API");
-        serialize_json(&document)
-    })
-    .await
 }
 
 /// `None` if the SLO counts nothing in the scope. Where its filter leaves that open, the `services` with
@@ -273,6 +209,8 @@ mod tests {
             environment: text("production"),
             operation: text("POST *"),
             filter: None,
+            good: text("{ status = ok }"),
+            bad: None,
             faster_than: text("500ms"),
             target: NumberOrText::Number(99.into()),
             window: text("7d"),
@@ -281,6 +219,8 @@ mod tests {
         };
         let by_filter = SloDefinition {
             filter: text("{ kind = server }"),
+            good: None,
+            bad: text("{ status = error }"),
             namespace: None,
             environment: None,
             operation: None,

@@ -1,7 +1,7 @@
 //! The tools that compare a time range with a baseline: `diagnose`, `error_groups`, `changes` and
 //! `operation_tree`.
 
-use clew_api::changes::{ChangesQuery, ComparedRelease, PresenceEvent};
+use clew_api::changes::{ChangesQuery, ComparedRelease, PresenceEvent, ReleaseCheckQuery};
 use clew_api::diagnose::{CauseImpact, CauseReport, DiagnoseQuery, DiagnoseResponse};
 use clew_api::errors::{ErrorGroupSummary, ErrorsQuery};
 use clew_api::operation_tree::OperationTreeQuery;
@@ -130,7 +130,27 @@ fn group_row(group: &ErrorGroupSummary) -> Value {
     }))
 }
 
+async fn check_release(call: &ToolCall, version: &str) -> Result<ToolReport, ApiError> {
+    let query = ReleaseCheckQuery {
+        service: call.arguments.service().unwrap_or_default(),
+        version: version.to_owned(),
+        against: call.arguments.text("against").map(str::to_owned),
+        requests_min: None,
+        comparison: comparison(call)?,
+        scope: call.arguments.scope(),
+    };
+    let (found, incomplete) = call.query(query).await?;
+    let row = |release: &ComparedRelease| without(&json!(release), &["series"]);
+    let link = call.link(&service_page(call, ""), Some(call.arguments.window()?), &[]);
+    Ok(ToolReport::new(json!({"result": found.result, "reason": found.reason}), link)
+        .with_list(ReportList::page("releases", &found.releases, call.arguments.offset(), row))
+        .with_notes(incomplete))
+}
+
 pub(super) async fn list_changes(call: &ToolCall) -> Result<ToolReport, ApiError> {
+    if let Some(version) = call.arguments.text("version") {
+        return Box::pin(check_release(call, version)).await;
+    }
     let query = ChangesQuery {
         comparison: comparison(call)?,
         scope: call.arguments.scope(),

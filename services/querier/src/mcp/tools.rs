@@ -5,7 +5,8 @@ use futures::FutureExt;
 use super::definition::ParameterType::{Choice, Count, Flag, Text};
 use super::definition::{ParameterType, ToolDefinition, ToolParameter};
 use super::{
-    attributes, comparison, incidents, metrics, outline, search, services, span, trace, trace_diff,
+    attributes, comparison, documents, incidents, metrics, outline, search, services, span, trace,
+    trace_diff,
 };
 
 const fn optional(
@@ -107,7 +108,11 @@ pub(super) static TOOLS: &[ToolDefinition] = &[
         name: "changes",
         description: "What changed? Lists releases, each with the new version compared to the old \
             one, and the services, dependencies and operations that appeared or vanished.",
-        parameters: &[SERVICE],
+        parameters: &[
+            SERVICE,
+            optional("version", Text, "With service: only says whether this version is worse."),
+            optional("against", Text, "The version to compare it with."),
+        ],
         shared: COMPARISON,
         run: |call| comparison::list_changes(call).boxed(),
     },
@@ -269,5 +274,20 @@ pub(super) static TOOLS: &[ToolDefinition] = &[
         parameters: &[SERVICE],
         shared: TIME_RANGE,
         run: |call| super::usage::report_usage(call).boxed(),
+    },
+    ToolDefinition {
+        name: "documents",
+        description: "What does the team watch? Lists its alert rules with their alerts, the \
+            queries of its boards, its markers of deploys and flags, or its SLOs.",
+        parameters: &[
+            optional(
+                "kind",
+                Choice(&["alert_rule", "board", "marker", "slo"]),
+                "Default: alert_rule.",
+            ),
+            optional("name", Text, "Shows who changed this one, and how."),
+        ],
+        shared: &[START, END, OFFSET],
+        run: |call| documents::list_documents(call).boxed(),
     },
 ];

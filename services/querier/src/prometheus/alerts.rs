@@ -1,12 +1,15 @@
-//! The alerts of SLOs, as the series `ALERTS` and as `/api/v1/alerts`.
+//! `/api/v1/alerts`: the alerts of SLOs and of alert rules.
 
 use std::collections::BTreeMap;
 
+use clew_api::alert_rules::{AlertRuleReport, RuleAlert};
+use clew_api::incidents::AlertSeverity;
+use clew_api::variant_name;
 use clew_coordinator::MissingSources;
 use clew_model::TenantId;
 use clew_model::time::{MINUTE_MILLIS, UnixNanos, format_rfc3339};
 use clew_promql::{EvalGrid, Labels, PromqlValue, SeriesRow};
-use clew_ruler::{SEVERITIES, SloStatus, absent_alert, alert_labels};
+use clew_ruler::{SEVERITIES, SloStatus, absent_alert, alert_labels, prometheus_labels};
 use clew_slo::Slo;
 use serde_json::{Value, json};
 
@@ -25,6 +28,17 @@ pub(super) async fn list_alerts(
     let (mut alerts, mut missing, mut warnings) =
         (Vec::new(), MissingSources::default(), Vec::new());
     for tenant in tenants {
+        match Box::pin(api.ruler.alert_rule_reports(tenant, None)).await {
+            Ok(rules) => {
+                for rule in &rules {
+                    alerts.extend(
+                        rule.alerts.iter().map(|of| rule_alert_json(api, tenant, rule, of)),
+                    );
+                    warnings.extend(rule.problem.iter().map(|why| format!("{}: {why}", rule.name)));
+                }
+            }
+            Err(error) => warnings.push(format!("cannot read the alert rules: {}", error.message)),
+        }
         let statuses = Box::pin(api.ruler.slo_statuses(std::slice::from_ref(tenant))).await?;
         missing.merge(statuses.missing);
         for SloStatus { slo, absent_since, .. } in &statuses.slos {
@@ -77,6 +91,33 @@ fn alert_json(
         alert["labels"]["tenant"] = json!(tenant.as_str());
     }
     alert
+}
+
+fn rule_alert_json(
+    api: &QuerierState,
+    tenant: &TenantId,
+    AlertRuleReport { name, definition, .. }: &AlertRuleReport,
+    alert: &RuleAlert,
+) -> Value {
+    let mut labels = prometheus_labels(alert);
+    let own = [
+        ("alertname", Some(name.clone())),
+        ("rule", Some(name.clone())),
+        ("severity", Some(variant_name(definition.severity.unwrap_or(AlertSeverity::Ticket)))),
+        ("owner", definition.owner.clone()),
+        ("tenant", api.config.multitenancy_enabled.then(|| tenant.to_string())),
+    ];
+    labels.extend(own.into_iter().filter_map(|(label, value)| Some((label.to_owned(), value?))));
+    json!({
+        "labels": labels,
+        "annotations": {
+            "summary": format!("{name}: {}", alert.describe()),
+            "traces": alert.traces.join(" "),
+        },
+        "state": if alert.firing { "firing" } else { "pending" },
+        "activeAt": alert.since,
+        "value": alert.value.unwrap_or_default().to_string(),
+    })
 }
 
 struct FiringAlert<'a> {

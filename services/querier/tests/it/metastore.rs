@@ -4,14 +4,15 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use bytes::Bytes;
-use clew_catalog::{CatalogState, CommandOutcome};
+use clew_catalog::{CatalogState, CommandOutcome, DocumentKind};
 use clew_model::{ErrorKind, TenantId};
 use clew_net::rpc::Channel;
 use clew_proto::metastore::v1::metastore_service_server::{
     MetastoreService, MetastoreServiceServer,
 };
 use clew_proto::metastore::v1::{
-    ApplyRequest, ApplyResponse, SlosRequest, SlosResponse, StoredSlo, ViewRequest, ViewResponse,
+    ApplyRequest, ApplyResponse, DocumentsRequest, DocumentsResponse, StoredDocument, ViewRequest,
+    ViewResponse,
 };
 use clew_runtime::ServiceError;
 use parking_lot::Mutex;
@@ -42,10 +43,11 @@ impl FakeMetastore {
         look(&self.state.lock())
     }
 
-    /// Of the service for compactors, it has only the method that lists SLOs.
+    /// Of the service for compactors, it has only the method that lists documents. As in release 0.5.0,
+    /// that ignores its request, and lists all SLOs.
     pub(crate) fn channel(&self) -> Channel {
         let metastore = self.clone();
-        let list = tower::service_fn(move |_: Request<SlosRequest>| {
+        let list = tower::service_fn(move |_: Request<DocumentsRequest>| {
             std::future::ready(
                 metastore.check_available().map(|()| Response::new(metastore.slos())),
             )
@@ -59,14 +61,16 @@ impl FakeMetastore {
         ))
     }
 
-    fn slos(&self) -> SlosResponse {
+    fn slos(&self) -> DocumentsResponse {
         let state = self.state.lock();
-        let slos = state.slos().map(|(tenant, name, document)| StoredSlo {
-            tenant: tenant.to_string(),
-            name: name.to_owned(),
-            document: document.to_owned(),
+        let slos = state.documents(None, DocumentKind::Slo).map(|slo| StoredDocument {
+            tenant: slo.key.tenant.to_string(),
+            name: slo.key.name.clone(),
+            content: slo.current.content.clone(),
+            ..StoredDocument::default()
         });
-        SlosResponse { slos: slos.collect(), revision: state.revision(), ..SlosResponse::default() }
+        let (documents, revision) = (slos.collect(), state.revision());
+        DocumentsResponse { documents, revision, ..DocumentsResponse::default() }
     }
 
     fn check_available(&self) -> Result<(), Status> {

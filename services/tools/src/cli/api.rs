@@ -47,6 +47,42 @@ pub struct ComparisonArgs {
     pub(crate) api: ApiArgs,
 }
 
+/// The options of `clew changes`, or a command below it.
+#[derive(Debug, Args)]
+#[command(args_conflicts_with_subcommands = true)]
+pub struct ChangesArgs {
+    #[command(subcommand)]
+    pub command: Option<ChangesCommand>,
+    #[command(flatten)]
+    pub comparison: ComparisonArgs,
+}
+
+#[derive(Debug, Subcommand)]
+pub enum ChangesCommand {
+    /// Check that a version has no more errors than the old one and is no slower, for example a canary
+    #[command(after_help = "The default time range is the last hour.\n\
+                            Exit codes: 0 passed, 1 worse, 2 invalid command line, \
+                            3 too little evidence")]
+    Check(ReleaseCheckArgs),
+}
+
+/// Which version to check.
+#[derive(Debug, Args)]
+#[command(mut_arg("service", |arg| arg.required(true).help("The service")))]
+pub struct ReleaseCheckArgs {
+    /// The version to check
+    #[arg(long, value_name = "VERSION")]
+    pub(crate) version: String,
+    /// The version to compare with; default: the one that it has replaced, or runs beside
+    #[arg(long, value_name = "VERSION")]
+    pub(crate) against: Option<String>,
+    /// To pass, both versions need so many requests to the same operations [default: 100]
+    #[arg(long, value_name = "NUMBER", value_parser = super::limit)]
+    pub(crate) requests_min: Option<u64>,
+    #[command(flatten)]
+    pub(crate) comparison: ComparisonArgs,
+}
+
 /// What to diagnose.
 #[derive(Debug, Clone, Args)]
 pub struct DiagnoseArgs {

@@ -127,7 +127,7 @@ pub(crate) enum TokenCommand {
 pub(crate) struct NewTokenArgs {
     /// Name of its owner, for the log; also the user name for basic authentication
     pub(crate) name: String,
-    /// Permissions of the token: write, read, delete, mute, operate, monitor
+    /// Permissions of the token: write, read, delete, mute, annotate, operate, monitor
     #[arg(long, value_name = "RIGHTS", value_delimiter = ',', required = true)]
     pub(crate) rights: Vec<clew_access::Permission>,
     /// Tenants that it gives access to, or '*' for all; needed when multitenancy is enabled

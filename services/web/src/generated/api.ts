@@ -3,6 +3,114 @@
 export type AddedOrRemovedSpan = { target: PatchTarget, span: PatchSpan, };
 
 /**
+ * The body of `/api/alert-rules/{name}`.
+ */
+export type AlertRuleDefinition = {
+/**
+ * A TraceQL metrics query, such as `{ status = error } | count_over_time() > 5`. Each series
+ * that it returns is an alert.
+ */
+query: string,
+/**
+ * The whole minutes that an evaluation covers, up to `1d`. By default, `5m`.
+ */
+window?: string,
+/**
+ * How long the query must keep returning a series before it fires, up to `1h`. By default, `0m`.
+ */
+for?: string,
+/**
+ * By default, `ticket`.
+ */
+severity?: AlertSeverity,
+/**
+ * By default, the owner of the service that the query or the series names.
+ */
+owner?: string, description?: string,
+/**
+ * Counts only spans of this deployment environment.
+ */
+environment?: string,
+/**
+ * Counts only spans of this `service.namespace`.
+ */
+namespace?: string,
+/**
+ * Also fires if no span in the window matches the filters of the query.
+ */
+no_data?: boolean, };
+
+/**
+ * The times at which the rule would have fired.
+ */
+export type AlertRulePreview = {
+/**
+ * The latest first.
+ */
+periods: Array<FiringPeriod>, periods_total: number,
+/**
+ * Only in incomplete responses.
+ */
+status?: PartialStatus,
+/**
+ * What is missing or estimated, and why.
+ */
+message?: string, };
+
+/**
+ * Show when an alert rule would have fired in the last day, without saving it
+ *
+ * The preview evaluates the query once per window, and a rule does so once a minute. So a rule may
+ * also fire for a peak that the preview divides between two windows.
+ */
+export type AlertRulePreviewQuery = {
+/**
+ * A TraceQL metrics query.
+ */
+query: string,
+/**
+ * By default, `5m`.
+ */
+window?: string,
+/**
+ * By default, `0m`.
+ */
+for?: string,
+/**
+ * Only this deployment environment. `<none>` selects the services without one.
+ */
+environment?: string,
+/**
+ * Only this `service.namespace`. `<none>` selects the services without one.
+ */
+namespace?: string, };
+
+export type AlertRuleReport = { name: string, definition: AlertRuleDefinition, state: AlertRuleState,
+/**
+ * Why the last evaluation has failed, or is partial. No alert ends until that is over.
+ */
+problem?: string, alerts: Array<RuleAlert>, };
+
+/**
+ * How a rule is doing: the first of these that applies.
+ */
+export type AlertRuleState = "firing" | "unknown" | "pending" | "inactive";
+
+/**
+ * Get the state of all alert rules
+ */
+export type AlertRulesQuery = {
+/**
+ * Only the rule with this name.
+ */
+name?: string, };
+
+/**
+ * The rules, those that need attention first.
+ */
+export type AlertRulesResponse = { rules: Array<AlertRuleReport>, };
+
+/**
  * How urgent an incident or the alert of an SLO is.
  */
 export type AlertSeverity = "ticket" | "page";
@@ -52,6 +160,21 @@ previous_bytes?: number, };
  * Whether all requests of a kind succeed, some, or none.
  */
 export type Availability = "full" | "partial" | "none";
+
+/**
+ * The body of `/api/boards/{name}`: titled queries in an order.
+ */
+export type Board = { description?: string,
+/**
+ * The time range with which the board opens, such as `6h`.
+ */
+since?: string, panels: Array<BoardPanel>, };
+
+export type BoardPanel = { title: string,
+/**
+ * TraceQL. A metrics query is shown as a chart, and a search as a list of traces.
+ */
+query: string, };
 
 export type BuildInfo = {
 /**
@@ -516,7 +639,7 @@ series?: number,
  */
 moreSeries?: boolean,
 /**
- * The sampling rules, mute rules and SLOs that still contain a deleted value.
+ * The sampling rules, mute rules and documents that still contain a deleted value.
  */
 warnings?: Array<string>, };
 
@@ -647,6 +770,10 @@ series?: FigureSeries,
  */
 silent_since?: string,
 /**
+ * The latest markers from half an hour before `start` to `end`, the oldest first.
+ */
+markers?: Array<MarkerReport>,
+/**
  * Only in incomplete responses.
  */
 status?: PartialStatus,
@@ -682,6 +809,44 @@ from_share?: number, to_share?: number,
  * The affected spans that go with this value.
  */
 spans?: LinkedCount, };
+
+export type DocumentKind = "slo" | "alert_rule" | "board" | "marker";
+
+export type DocumentReport = { kind: DocumentKind, name: string,
+/**
+ * The current one first. Without the parameter `name`, it is the only one.
+ */
+versions: Array<DocumentVersionReport>, };
+
+export type DocumentVersionReport = { content: Record<string, unknown>,
+/**
+ * For the header `If-Match`.
+ */
+etag: string, author?: string,
+/**
+ * Absent for an SLO from before the upgrade to release 0.6.
+ */
+time?: string, };
+
+/**
+ * List SLOs, alert rules, boards and markers as they were written
+ *
+ * SLOs from the files in `querier.slo.path` are not among them.
+ */
+export type DocumentsQuery = {
+/**
+ * By default, all kinds.
+ */
+kind?: DocumentKind,
+/**
+ * Only the documents with this name, with their earlier versions.
+ */
+name?: string, };
+
+/**
+ * The documents, sorted by kind and name.
+ */
+export type DocumentsResponse = { documents: Array<DocumentReport>, };
 
 /**
  * A number, or `NaN`, `Infinity` or `-Infinity` as a string.
@@ -943,6 +1108,16 @@ values: Array<number | null>,
  */
 baseline: number, onset: string | null, };
 
+export type FiringPeriod = { labels: Record<string, string>,
+/**
+ * The first evaluation at which it fires.
+ */
+start: string,
+/**
+ * The first at which it no longer does. Absent if it still fires.
+ */
+end?: string, };
+
 /**
  * A generation of the shard map.
  */
@@ -1104,6 +1279,7 @@ export type IncidentTimelineEntry = { at: string,
 /**
  * What the spans show: `release`, `onset` or `recovery`. Or what Clew or a user did, such as
  * `opened`, `cause_changed`, `worsened`, `muted`, `unmuted`, `ended`, `reopened` or `accepted`.
+ * Or the type of a marker: `deploy`, `flag` or `note`.
  */
 kind: string, text: string, };
 
@@ -1302,6 +1478,65 @@ environment?: string,
 namespace?: string, };
 
 export type ListenAddresses = { http: string, otlp_grpc: string, otlp_http: string, rpc: string, };
+
+/**
+ * The body of `/api/markers/{name}`: something that happened at a moment.
+ */
+export type Marker = { text: string,
+/**
+ * Such as `2026-01-31T12:00:00Z` or `now-5m`. By default, the time that the marker already has, or now.
+ */
+time?: string,
+/**
+ * By default, `note` with an incident, and otherwise `deploy`.
+ */
+type?: MarkerType,
+/**
+ * Without it, the marker concerns all services. The same goes for `environment` and `namespace`.
+ */
+service?: string, environment?: string, namespace?: string,
+/**
+ * The ID of the incident on which it is a note.
+ */
+incident?: string, };
+
+export type MarkerReport = { name: string, time: string, type: MarkerType, text: string, service?: string, environment?: string, namespace?: string, incident?: string, author?: string, };
+
+export type MarkerType = "deploy" | "flag" | "note";
+
+/**
+ * List the markers of a time range
+ */
+export type MarkersQuery = {
+/**
+ * Leaves out the markers of other services.
+ */
+service?: string,
+/**
+ * The start of the time range; by default, an hour before its end.
+ */
+start?: string,
+/**
+ * The end of the time range; by default, now.
+ */
+end?: string,
+/**
+ * The length: from `start`, or else up to `end` or now. It is ignored if both ends are given.
+ */
+since?: string,
+/**
+ * Only this deployment environment. `<none>` selects the services without one.
+ */
+environment?: string,
+/**
+ * Only this `service.namespace`. `<none>` selects the services without one.
+ */
+namespace?: string, };
+
+/**
+ * The markers, the oldest first.
+ */
+export type MarkersResponse = { markers: Array<MarkerReport>, };
 
 export type MatchedSpan = { spanID: string, name?: string, startTimeUnixNano: Uint64, durationNanos: Uint64, attributes?: Array<KeyValue>, };
 
@@ -2005,6 +2240,81 @@ attribute: string,
  */
 rollback: boolean, since: string, };
 
+/**
+ * The verdict on a version.
+ */
+export type ReleaseCheck = { result: ReleaseCheckResult,
+/**
+ * Why, in one sentence.
+ */
+reason: string,
+/**
+ * One for each environment and namespace in which the version runs.
+ */
+releases: Array<ComparedRelease>,
+/**
+ * Only in incomplete responses.
+ */
+status?: PartialStatus,
+/**
+ * What is missing or estimated, and why.
+ */
+message?: string, };
+
+/**
+ * Check whether a version is worse than another
+ *
+ * It compares the errors and the latency of each operation that both versions have served: at the
+ * same time if they run side by side, and otherwise one after the other.
+ */
+export type ReleaseCheckQuery = {
+/**
+ * The name of the service.
+ */
+service: string,
+/**
+ * The version to check. It must have requests in the time range.
+ */
+version: string,
+/**
+ * The version to compare with; by default, the one that it has replaced, or else the busiest other one.
+ */
+against?: string,
+/**
+ * To pass, both versions need so many requests to the same operations. By default, 100.
+ */
+requests_min?: number,
+/**
+ * The start of a normal time to compare with; by default, at least the hour before the range.
+ */
+baseline_start?: string,
+/**
+ * Its end. Required with `baseline_start`.
+ */
+baseline_end?: string,
+/**
+ * The start of the time range; by default, an hour before its end.
+ */
+start?: string,
+/**
+ * The end of the time range; by default, now.
+ */
+end?: string,
+/**
+ * The length: from `start`, or else up to `end` or now. It is ignored if both ends are given.
+ */
+since?: string,
+/**
+ * Only this deployment environment. `<none>` selects the services without one.
+ */
+environment?: string,
+/**
+ * Only this `service.namespace`. `<none>` selects the services without one.
+ */
+namespace?: string, };
+
+export type ReleaseCheckResult = "failed" | "unknown" | "passed";
+
 export type ReleaseVerdict = "more_errors" | "slower" | "fewer_errors" | "faster" | "same" | "too_few_requests";
 
 /**
@@ -2101,6 +2411,31 @@ onset: string,
  * Whether Clew is still waiting for it to end in time.
  */
 ongoing: boolean, };
+
+/**
+ * A series that the query of a rule returns.
+ */
+export type RuleAlert = {
+/**
+ * Those of the series, by the fields that it is grouped by.
+ */
+labels: Record<string, string>,
+/**
+ * Absent in the alert for no data.
+ */
+value?: number,
+/**
+ * Otherwise it is pending.
+ */
+firing: boolean,
+/**
+ * The first evaluation that is known to have returned it.
+ */
+since: string,
+/**
+ * The IDs of some traces that count for it.
+ */
+traces: Array<string>, };
 
 /**
  * What sampling rules would keep, judged by a uniform sample of the traces of a time range.
@@ -2728,6 +3063,14 @@ operation?: string,
  * A TraceQL filter that selects the requests instead.
  */
 filter?: string,
+/**
+ * A TraceQL filter for the good requests. By default, those that did not fail.
+ */
+good?: string,
+/**
+ * A TraceQL filter for the bad requests, instead of `good`.
+ */
+bad?: string,
 /**
  * The longest duration of a good request, such as `500ms`.
  */

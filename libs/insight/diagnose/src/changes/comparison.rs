@@ -227,6 +227,13 @@ impl ReleaseComparison {
         ReleaseComparison { verdict, operations }
     }
 
+    /// The number of observed requests of the version that has fewer, summed over the operations.
+    pub fn comparable_requests(&self) -> u64 {
+        let fewer =
+            |of: &OperationComparison| of.old.observed_requests().min(of.new.observed_requests());
+        self.operations.iter().map(fewer).sum()
+    }
+
     /// Gives each operation the query for its requests in the new version. `requests` is the condition
     /// for those of all operations, which were counted in `minutes`.
     pub fn link_requests(&mut self, requests: &str, minutes: &Range<Minute>) {

@@ -156,6 +156,48 @@ pub fn continue_canary(
     Some(ServiceRelease { previous_minutes: minutes.clone(), minutes, share, shares, ..release })
 }
 
+/// The releases of a version that the user names: one for each service in which it runs in the window,
+/// beside or after another. Unlike [`find_releases`], this needs no evidence of when it began.
+pub fn name_releases(
+    timeline: &ChangeTimeline,
+    table: &VersionTable,
+    version: &str,
+    against: Option<&str>,
+) -> Vec<ServiceRelease> {
+    let found = find_releases(timeline, table);
+    let describe = |(service, traffic): (&ServiceIdentity, &VersionTraffic)| {
+        let (version, counts) = traffic.versions.get_key_value(version)?;
+        counts.range(timeline.window_steps()).next()?;
+        let known = found.iter().find(|of| of.service == *service && of.version == *version);
+        let others = traffic.versions.iter().filter(|(other, _)| *other != version);
+        let busiest = others.max_by_key(|(_, counts)| counts.values().sum::<u64>());
+        let previous =
+            against.or_else(|| Some(&known?.previous_version)).or_else(|| Some(busiest?.0))?;
+        let (previous, _) = traffic.versions.get_key_value(previous)?;
+        let seen = observe(counts, &sum_counts(traffic.versions.values()));
+        let start = known.and_then(|known| timeline.step_at(known.minutes.start)).unwrap_or(0);
+        let first = seen.iter().position(|seen| seen.count > 0 && seen.step >= start)?;
+        let last = seen.iter().rposition(|seen| seen.count > 0)?;
+        VersionHistory { timeline, service, traffic }.compare(
+            version,
+            previous,
+            &seen,
+            first..last + 1,
+        )
+    };
+    table.services.iter().filter_map(describe).collect()
+}
+
+/// The services that run a version in the window.
+pub fn count_services_with(
+    timeline: &ChangeTimeline,
+    table: &VersionTable,
+    version: &str,
+) -> usize {
+    let counts = table.services.values().filter_map(|traffic| traffic.versions.get(version));
+    counts.filter(|counts| counts.range(timeline.window_steps()).next().is_some()).count()
+}
+
 /// Turns the threshold for a new version into the threshold for a version that replaces another.
 fn lenient(threshold: f64) -> f64 {
     threshold * SIGNIFICANCE_OF_REPLACEMENT / SIGNIFICANCE
@@ -274,16 +316,26 @@ impl VersionHistory<'_> {
         seen: &[ObservedTraffic],
         run: Range<usize>,
     ) -> Option<ServiceRelease> {
-        let VersionHistory { timeline, traffic, .. } = self;
-        let (first, last) = (seen[run.start].step, seen[run.end - 1].step);
-        let just_before = seen[recent_start(&seen[..run.start])].step..first;
-        let count_in = |counts: &StepCounts, steps: Range<usize>| {
-            counts.range(steps).map(|(_, count)| count).sum::<u64>()
-        };
+        let just_before = seen[recent_start(&seen[..run.start])].step..seen[run.start].step;
         // The first step began before the release, so it only counts if it is alone.
         let just_after = seen[(run.start + 1).min(run.end - 1)].step
             ..seen[(run.start + TAKEOVER_STEPS).min(run.end - 1)].step + 1;
-        let previous_version = self.predecessor(version, just_before, just_after)?;
+        self.compare(version, self.predecessor(version, just_before, just_after)?, seen, run)
+    }
+
+    /// The same with a given predecessor.
+    fn compare(
+        &self,
+        version: &Arc<str>,
+        previous_version: &Arc<str>,
+        seen: &[ObservedTraffic],
+        run: Range<usize>,
+    ) -> Option<ServiceRelease> {
+        let VersionHistory { timeline, traffic, .. } = self;
+        let (first, last) = (seen[run.start].step, seen[run.end - 1].step);
+        let count_in = |counts: &StepCounts, steps: Range<usize>| {
+            counts.range(steps).map(|(_, count)| count).sum::<u64>()
+        };
         let previous = &traffic.versions[previous_version];
         let minutes = timeline.minutes_of(first).start..timeline.minutes_of(last).end;
         // At the same time, both versions are exposed to the same load and the same faults of others.
@@ -294,7 +346,7 @@ impl VersionHistory<'_> {
             minutes.clone()
         } else if timeline.baseline.end == timeline.window.start {
             timeline.baseline.start..minutes.end
-        } else if count_in(previous, timeline.window_steps().start..first) > 0 {
+        } else if count_in(previous, timeline.window_steps().start.min(first)..first) > 0 {
             timeline.window.start..minutes.end
         } else {
             timeline.baseline.clone()

@@ -172,10 +172,14 @@ impl SloConfig {
 }
 
 impl RulerConfig {
+    /// All receivers. Whoever writes an alert rule wants to hear of it, so none has to ask for these.
+    pub(crate) fn all_receivers(&self) -> Vec<ReceiverConfig> {
+        self.incidents.all_receivers().into_iter().chain(self.slo.receiver()).collect()
+    }
+
     /// The receivers that may get incidents or alerts of a tenant.
     pub(super) fn tenant_receivers(&self, tenant: &TenantId) -> Vec<ReceiverConfig> {
-        let all = self.incidents.all_receivers().into_iter().chain(self.slo.receiver());
-        all.filter(|receiver| receiver.serves(tenant)).collect()
+        self.all_receivers().into_iter().filter(|receiver| receiver.serves(tenant)).collect()
     }
 }
 

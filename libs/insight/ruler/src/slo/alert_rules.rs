@@ -58,7 +58,7 @@ pub fn absent_alert(slo: &Slo) -> (Labels, String) {
 }
 
 /// The summary of the alert with this name, without a cause.
-pub(super) fn alert_summary(name: &str, service: &str, slo: &str) -> String {
+pub(crate) fn alert_summary(name: &str, service: &str, slo: &str) -> String {
     match name {
         ABSENT_ALERT => format!("{service}: the requests of {slo} have stopped"),
         _ => format!("{service}: the error budget of {slo} is burning too fast"),

@@ -16,8 +16,8 @@ use clew_traceql::FieldExpr;
 
 use super::deletions::deleted_key;
 use super::histories::by_key;
-use super::registry::METASTORE_TIMEOUT;
 use super::state::SloHistories;
+use crate::documents::METASTORE_TIMEOUT;
 use crate::ruler::Ruler;
 
 /// Counts spans into the record of one SLO.
@@ -177,7 +177,7 @@ impl Ruler {
         records
     }
 
-    pub(super) async fn stored_records(
+    pub(crate) async fn stored_records(
         &self,
         tenant: &TenantId,
     ) -> Result<StoredRecords, ServiceError> {

@@ -5,12 +5,10 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use clew_catalog::SettingVersion;
+use clew_catalog::DocumentKind;
 use clew_model::TenantId;
-use clew_proto::metastore::v1::StoredSlo;
-use clew_runtime::ServiceError;
+use clew_proto::metastore::v1::StoredDocument;
 use clew_slo::{Slo, SloFileDiagnostic};
-use serde_json::Value;
 
 use super::files::SloFiles;
 use super::state::LoadedSlos;
@@ -18,9 +16,6 @@ use crate::ruler::Ruler;
 
 /// How often the SLOs are read.
 const RELOAD_INTERVAL: Duration = Duration::from_secs(5);
-
-/// How long the metastore may take to respond. After that, the last known SLOs are used.
-pub(super) const METASTORE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Maximum number of errors, and of warnings, in a response and in the log at a time.
 const MESSAGES_MAX: usize = 50;
@@ -94,56 +89,20 @@ impl Ruler {
     }
 
     async fn slos_set_by_api(&self) -> Result<Vec<Slo>, String> {
-        let response =
-            self.deps.clock.timeout(METASTORE_TIMEOUT, self.coordinator.stored_slos()).await;
-        let stored =
-            response.ok_or("the metastore does not respond")?.map_err(|error| error.message)?;
-        let read = |stored: &StoredSlo| {
-            let (slo, _) = clew_slo::read_one(&stored.name, &stored_document(stored)).ok()?;
+        let parse = |stored: &StoredDocument| {
+            let document = serde_json::from_str(&stored.content).ok()?;
+            let (slo, _) = clew_slo::read_one(&stored.name, &document).ok()?;
             let tenant = self.config.multitenancy_enabled.then(|| stored.tenant.clone());
             Some(Slo { tenant, ..slo })
         };
-        // SLOs that cannot be parsed may come from a later release.
-        Ok(stored.iter().filter(|slo| self.is_served(&slo.tenant)).filter_map(read).collect())
+        let stored = self.slos.documents.refresh(self, DocumentKind::Slo, parse).await;
+        let stored = stored.map_err(|error| error.message)?;
+        Ok(stored.values().flatten().map(|slo| Slo::clone(slo)).collect())
     }
 
-    /// Whether this tenant can exist with the current `multitenancy_enabled`.
-    fn is_served(&self, tenant: &str) -> bool {
-        self.config.multitenancy_enabled || tenant == TenantId::single().as_str()
-    }
-
-    /// The document of an SLO that was set by API, and its version.
-    ///
-    /// # Errors
-    /// [`ServiceError`] if the metastore is unavailable.
-    pub async fn stored_slo(
-        &self,
-        tenant: &TenantId,
-        name: &str,
-    ) -> Result<Option<(Value, SettingVersion)>, ServiceError> {
-        let stored = self.coordinator.stored_slos().await?;
-        let found = stored.iter().find(|slo| slo.tenant == tenant.as_str() && slo.name == name);
-        Ok(found.map(|slo| (stored_document(slo), SettingVersion::of_slo(&slo.document))))
-    }
-
-    /// Sets an SLO, or removes it if there is none, and returns its new version. This querier uses it
-    /// immediately, the others after a few seconds.
-    ///
-    /// # Errors
-    /// [`ServiceError`] if the metastore is unavailable, or there are too many SLOs.
-    pub async fn set_slo(
-        &self,
-        tenant: &TenantId,
-        name: &str,
-        document: Option<&Value>,
-        replaces: Option<SettingVersion>,
-    ) -> Result<SettingVersion, ServiceError> {
-        let document = document.map(Value::to_string).unwrap_or_default();
-        let version = SettingVersion::of_slo(&document);
-        self.coordinator.store_slo(tenant, name, document, replaces).await?;
+    pub(crate) fn expire_loaded_slos(&self) {
         let mut loaded = self.slos.loaded.lock();
         (loaded.read_at, loaded.changes) = (None, loaded.changes + 1);
-        Ok(version)
     }
 
     /// Whether a file has an SLO with this service and name.
@@ -170,8 +129,4 @@ fn log_new(before: &BTreeSet<SloFileDiagnostic>, now: &BTreeSet<SloFileDiagnosti
     for SloFileDiagnostic { tenant, message } in now.difference(before).take(MESSAGES_MAX) {
         tracing::warn!(tenant, reason = message, "{summary}");
     }
-}
-
-fn stored_document(stored: &StoredSlo) -> Value {
-    serde_json::from_str(&stored.document).unwrap_or_default()
 }

@@ -11,10 +11,12 @@ use clew_slo::{Slo, SloFileDiagnostic, SloHistory};
 use parking_lot::Mutex;
 
 use super::files::SloFiles;
+use crate::documents::DocumentCache;
 
 /// The state of SLOs in this querier.
 #[derive(Debug, Default)]
 pub(crate) struct SloState {
+    pub(super) documents: DocumentCache<Slo>,
     pub(super) loaded: Mutex<LoadedSlos>,
     /// By tenant, and by the key of the SLO.
     histories: Mutex<HashMap<TenantId, HashMap<u64, CachedSloHistory>>>,

@@ -226,7 +226,7 @@ proptest! {
         let allowed = credential.authorize(AccessRequirement::Tenant(requested), &mut headers).is_ok();
         let own: BTreeSet<&str> = own.into_iter().chain([""]).collect();
         let is_own = named.iter().flatten().all(|id| own.contains(id.as_str()));
-        let is_included = [Permission::Monitor, Permission::Mute].contains(&requested) && rights.contains(&Permission::Operate);
+        let is_included = [Permission::Monitor, Permission::Mute, Permission::Annotate].contains(&requested) && rights.contains(&Permission::Operate);
         let is_granted = rights.contains(&requested) || is_included;
         prop_assert_eq!(allowed, is_granted && is_own);
         prop_assert_eq!(credential.authorize(AccessRequirement::Cluster(requested), &mut headers).is_ok(), is_granted);

@@ -37,10 +37,7 @@ impl QueryCoordinator {
     }
 
     /// During an upgrade, the caller's own comparison with the version that it has read must do.
-    pub(super) fn if_catalog_checks(
-        &self,
-        replaces: Option<SettingVersion>,
-    ) -> Option<SettingVersion> {
+    fn if_catalog_checks(&self, replaces: Option<SettingVersion>) -> Option<SettingVersion> {
         replaces
             .filter(|_| self.context.router.feature_level() >= FeatureLevel::CONDITIONAL_SETTINGS)
     }

@@ -1,12 +1,11 @@
-//! Reads and writes what the metastore stores for SLOs: the definitions that were set by API, and
-//! recorded request counts.
+//! Reads and writes the recorded request counts of SLOs.
 
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use clew_catalog::{DeletionId, RecordSlo, SetSlo, SettingVersion};
+use clew_catalog::{DeletionId, RecordSlo};
 use clew_model::TenantId;
-use clew_proto::metastore::v1::{SlosRequest, StoredSlo};
+use clew_proto::metastore::v1::DocumentsRequest;
 use clew_runtime::ServiceError;
 
 use crate::coordinator::QueryCoordinator;
@@ -35,18 +34,10 @@ pub struct RecountBounds {
 }
 
 impl QueryCoordinator {
-    /// The SLOs of all tenants.
-    ///
-    /// # Errors
-    /// [`ServiceError`] if the metastore is unavailable.
-    pub async fn stored_slos(&self) -> Result<Vec<StoredSlo>, ServiceError> {
-        Ok(self.compaction_client().slos(SlosRequest::default()).await?.into_inner().slos)
-    }
-
     /// # Errors
     /// [`ServiceError`] if the metastore is unavailable.
     pub async fn stored_records(&self, tenant: &TenantId) -> Result<StoredRecords, ServiceError> {
-        let request = SlosRequest { records_of: tenant.to_string() };
+        let request = DocumentsRequest { records_of: tenant.to_string(), ..Default::default() };
         let response = self.compaction_client().slos(request).await?.into_inner();
         Ok(StoredRecords { by_key: response.records, revision: response.revision })
     }
@@ -67,21 +58,5 @@ impl QueryCoordinator {
         let is_small = spans().nth(FEW_BLOCKS).is_none() && spans().sum::<u64>() <= FEW_SPANS;
         let own = view.deletions().filter(|deletion| deletion.tenant == *tenant);
         Ok(RecountBounds { is_small, deletion: own.map(|deletion| deletion.id).max() })
-    }
-
-    /// Sets an SLO, or removes it if the document is empty.
-    ///
-    /// # Errors
-    /// [`ServiceError`] if the metastore is unavailable, or there are too many SLOs.
-    pub async fn store_slo(
-        &self,
-        tenant: &TenantId,
-        name: &str,
-        document: String,
-        replaces: Option<SettingVersion>,
-    ) -> Result<(), ServiceError> {
-        let replaces = self.if_catalog_checks(replaces);
-        let request = SetSlo { tenant: tenant.clone(), name: name.to_owned(), document, replaces };
-        self.propose(request, "slo_refused").await
     }
 }

@@ -113,7 +113,7 @@ impl CatalogState {
         self.count_removed(&[DeletionCounts { deletion, traces, spans }]);
         self.settings.remove(&tenant);
         self.limits.remove(&tenant);
-        self.slos.retain(|(of, _), _| *of != tenant);
+        self.documents.retain(|key, _| key.tenant != tenant);
         self.slo_records.retain(|(of, _), _| *of != tenant);
         self.incidents.retain(|(of, _), _| *of != tenant);
         self.mutes.retain(|(of, _), _| *of != tenant);

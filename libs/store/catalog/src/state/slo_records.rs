@@ -5,10 +5,13 @@ use std::time::Duration;
 
 use clew_model::TenantId;
 
-use super::slos::TENANT_SLOS_MAX;
 use super::{CatalogState, SloRecord};
 use crate::command::RecordSlo;
+use crate::document::DocumentKind;
 use crate::outcome::{CommandError, CommandOutcome};
+
+/// Each SLO of a tenant can have a record.
+const TENANT_RECORDS_MAX: usize = DocumentKind::Slo.limits().per_tenant;
 
 /// Maximum number of records of all tenants.
 const RECORDS_MAX: usize = 2_000;
@@ -43,7 +46,7 @@ impl CatalogState {
     /// Records are only dropped to make room, so that an SLO which was missing from its file for a
     /// while keeps its past.
     fn make_room_for_record(&mut self, tenant: &TenantId) -> Result<(), CommandError> {
-        let is_tenant_full = self.slo_records(tenant).count() >= TENANT_SLOS_MAX;
+        let is_tenant_full = self.slo_records(tenant).count() >= TENANT_RECORDS_MAX;
         if !is_tenant_full && self.slo_records.len() < RECORDS_MAX {
             return Ok(());
         }
@@ -52,7 +55,7 @@ impl CatalogState {
         });
         let oldest = unused.min_by_key(|(_, record)| record.written_at).map(|(key, _)| key.clone());
         let oldest = oldest.ok_or_else(|| match is_tenant_full {
-            true => CommandError::full("SLO records of a tenant", TENANT_SLOS_MAX),
+            true => CommandError::full("SLO records of a tenant", TENANT_RECORDS_MAX),
             false => CommandError::full("SLO records", RECORDS_MAX),
         })?;
         self.slo_records.remove(&oldest);

@@ -71,7 +71,7 @@ commands! {
     35: LiftQuarantine,
     36: AcquireLease,
     37: SetTenantLimits,
-    38: SetSlo,
+    38: SetDocument,
     39: SetSampling,
     40: RecordSlo,
     41: ResumeRetention,

@@ -6,6 +6,7 @@ use clew_model::{TenantId, TraceId, UnixNanos, wire};
 use clew_ring::{NodeId, SHARDS_MAX, ShardId};
 
 use super::{MessageFields, MessageWriter, Result, WireField, ensure};
+use crate::document::DocumentKind;
 use crate::error::CatalogDecodeError;
 use crate::evidence::EvidenceKey;
 use crate::feature::FeatureLevel;
@@ -168,6 +169,7 @@ stored! {
     NodeState as u32, "node state",
         |state| match state { NodeState::Active => 0, NodeState::Draining => 1 },
         |n| [NodeState::Active, NodeState::Draining].into_iter().find(|state| state.stored() == n);
+    DocumentKind as u32, "kind of document", |kind| *kind as u32, DocumentKind::from_number;
     // A missing position is the one before the first entry.
     LogPosition as Option<(u64, u64, u64)>, "log point",
         |point| Some((point.term, point.leader, point.index)),

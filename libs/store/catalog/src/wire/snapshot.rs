@@ -12,7 +12,6 @@ use super::{
     messages, put, slo_record,
 };
 use crate::changes::ChangeLog;
-use crate::command::SetSlo;
 use crate::ids::ReplicaId;
 use crate::key::ObjectKey;
 use crate::lease::Lease;
@@ -50,7 +49,7 @@ messages! {
         25: leases with entries,
         26: sampled with pairs,
         27: limits with entries,
-        28: slos with slos,
+        28: documents with values,
         29: sampling with entries,
         30: slo_records with slo_record,
         31: retention_pause,
@@ -105,6 +104,7 @@ fn rebuild_derived_state(state: &mut CatalogState) {
     state.changes = ChangeLog::starting_after(state.revision);
     state.topology_revision = state.revision;
     state.settings_revision = state.revision;
+    state.mark_documents_changed();
     state.replica_disks = state.replicas.values().map(|info| (info.replica, info.disk)).collect();
     for job in state.jobs.values() {
         state.busy.extend(job.inputs.iter().map(|key| (*key, job.job)));
@@ -202,23 +202,5 @@ mod logs {
             is_flushed: super::get(fields, 8)?,
         };
         Ok((shard, log))
-    }
-}
-
-type SloDocumentMap = BTreeMap<(TenantId, String), String>;
-
-/// SLOs, each encoded as the command that sets it.
-mod slos {
-    use super::*;
-
-    pub(super) fn put(out: &mut MessageWriter, number: u32, slos: &SloDocumentMap) {
-        for ((tenant, name), document) in slos.clone() {
-            SetSlo { tenant, name, document, replaces: None }.put(out, number);
-        }
-    }
-
-    pub(super) fn get(fields: MessageFields<'_>, number: u32) -> Result<SloDocumentMap> {
-        let slos: Vec<SetSlo> = super::get(fields, number)?;
-        sorted_map(slos.into_iter().map(|slo| ((slo.tenant, slo.name), slo.document)).collect())
     }
 }

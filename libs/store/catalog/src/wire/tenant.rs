@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::adapters::{fixed, inline, packed};
 use super::{MessageFields, MessageWriter, Result, WireMessage, ensure, get, messages, put};
-use crate::command::{RecordSlo, SetSampling, SetSlo, SetTenant, SetTenantAlias, SetTenantLimits};
+use crate::command::{RecordSlo, SetSampling, SetTenant, SetTenantAlias, SetTenantLimits};
 use crate::compaction::TenantSettings;
 use crate::limits::TenantLimits;
 use crate::sampling::{TenantSampling, VersionedSampling};
@@ -25,7 +25,6 @@ messages! {
     }
     SetTenantLimits { 1: tenant, 2: limits with inline }
     SetTenantAlias { 1: alias, 2: replaces }
-    SetSlo { 1: tenant, 2: name, 3: document, 4: replaces }
     RecordSlo { 1: tenant, 2: key with fixed, 3: record, 4: revision }
     SloRecord { 3: bytes, 5: written_at }
     // Shares its field numbers with the next two messages.

@@ -154,12 +154,7 @@ fn a_restored_catalog_is_newer_than_every_backup() {
 fn only_a_setting_that_changes_asks_for_a_backup() {
     let settings = TenantSettings { age: Some(HOUR), bytes: None };
     let limits = TenantLimits { rate_spans: Some(5), ..TenantLimits::default() };
-    let slo = |document: &str| SetSlo {
-        tenant: tenant(0),
-        name: "a".to_owned(),
-        document: document.to_owned(),
-        replaces: None,
-    };
+    let slo = |content: &str| crate::fixtures::set_slo(tenant(0), "a", content);
     let sampling = |sampling| SetSampling { tenant: tenant(0), sampling, replaces: None };
     let mut state = catalog(5);
     for command in [

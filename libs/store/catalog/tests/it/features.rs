@@ -269,25 +269,23 @@ fn every_process_learns_the_limits_of_tenants() {
 #[test]
 fn slos_stay_until_they_or_their_tenant_are_removed() {
     let mut state = catalog_with_open_logs(1);
-    let set = |name: &str, document: &str| {
-        let (name, document) = (name.to_owned(), document.to_owned());
-        SetSlo { tenant: tenant(0), name, document, replaces: None }.into_command()
-    };
+    let set = |name: &str, content: &str| set_slo(tenant(0), name, content).into_command();
+    let limits = DocumentKind::Slo.limits();
     let names = |state: &CatalogState| -> Vec<String> {
-        reopened(state).slos().map(|(_, name, _)| name.to_owned()).collect()
+        reopened(state).documents(None, DocumentKind::Slo).map(|of| of.key.name.clone()).collect()
     };
     assert!(matches!(refusal(&mut state, &set("a", "{}")), CommandError::NotYet { .. }));
     apply(&mut state, &raise(4));
     for name in ["a", "b"] {
         assert_eq!(apply(&mut state, &set(name, "{}")), CommandOutcome::TenantSet);
     }
-    for (name, document) in [("", "{}".to_owned()), ("c", "x".repeat(SLO_BYTES_MAX + 1))] {
+    for (name, document) in [("", "{}".to_owned()), ("c", "x".repeat(limits.bytes + 1))] {
         assert!(matches!(refusal(&mut state, &set(name, &document)), CommandError::Invalid { .. }));
     }
     assert_eq!(names(&state), ["a", "b"]);
     apply(&mut state, &set("a", ""));
     assert_eq!(names(&state), ["b"]);
-    for at in 1..TENANT_SLOS_MAX {
+    for at in 1..limits.per_tenant {
         apply(&mut state, &set(&format!("more {at}"), "{}"));
     }
     assert!(matches!(refusal(&mut state, &set("one too many", "{}")), CommandError::Full { .. }));
@@ -296,12 +294,25 @@ fn slos_stay_until_they_or_their_tenant_are_removed() {
 }
 
 #[test]
+fn other_kinds_of_documents_and_authors_need_their_level() {
+    let slo = set_slo(tenant(0), "a", "{}");
+    let key = DocumentKey { kind: DocumentKind::Board, ..slo.key.clone() };
+    let signed = SetDocument { author: "ops".to_owned(), ..slo.clone() };
+    for command in [SetDocument { key, ..slo }, signed].map(SetDocument::into_command) {
+        let mut state = catalog_with_open_logs(1);
+        apply(&mut state, &raise(8));
+        assert!(matches!(refusal(&mut state, &command), CommandError::NotYet { .. }));
+        apply(&mut state, &raise(9));
+        assert_eq!(apply(&mut state, &command), CommandOutcome::TenantSet);
+    }
+}
+
+#[test]
 fn a_change_does_not_overwrite_a_version_that_it_has_not_seen() {
     // An empty text stands for no setting.
     let slo = |from: &str, to: &str| {
-        let (name, replaces) = ("a".to_owned(), Some(SettingVersion::of_slo(from)));
-        let document = to.to_owned();
-        SetSlo { tenant: tenant(0), name, document, replaces }.into_command()
+        let replaces = Some(SettingVersion::of_document(from));
+        SetDocument { replaces, ..set_slo(tenant(0), "a", to) }.into_command()
     };
     let sampling = |from: &str, to: &str| {
         let replaces = Some(match from {
@@ -385,7 +396,7 @@ fn records_of_slos_are_bounded_and_go_with_their_tenant() {
         refusal(&mut state, &record(0, SLO_RECORD_BYTES_MAX + 1)),
         CommandError::Invalid { .. }
     ));
-    for key in 0..TENANT_SLOS_MAX as u64 {
+    for key in 0..DocumentKind::Slo.limits().per_tenant as u64 {
         assert_eq!(apply(&mut state, &record(key, 1)), CommandOutcome::TenantSet);
     }
     assert!(matches!(refusal(&mut state, &record(999, 1)), CommandError::Full { .. }));

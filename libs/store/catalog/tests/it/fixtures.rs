@@ -146,3 +146,19 @@ pub(crate) fn keep_all() -> CompactionOptions {
 pub(crate) fn expire_after(age: Duration) -> CompactionOptions {
     CompactionOptions { retention: Retention { age: Some(age), bytes: None }, ..keep_all() }
 }
+
+/// The command for an SLO that every feature level with SLOs takes.
+pub(crate) fn set_slo(
+    tenant: clew_model::TenantId,
+    name: &str,
+    content: &str,
+) -> clew_catalog::SetDocument {
+    let kind = clew_catalog::DocumentKind::Slo;
+    let key = clew_catalog::DocumentKey { tenant, kind, name: name.to_owned() };
+    clew_catalog::SetDocument {
+        key,
+        content: content.to_owned(),
+        author: String::new(),
+        replaces: None,
+    }
+}

@@ -248,12 +248,11 @@ fn since_level_4() -> Vec<(UnixNanos, CatalogCommand)> {
                 queries_percent: Some(25),
             },
         }),
-        CatalogCommand::SetSlo(SetSlo {
-            tenant: TenantId::parse("anvil").unwrap(),
-            name: "errors".to_owned(),
-            document: r#"{"service":"shop","target":99.9}"#.to_owned(),
-            replaces: None,
-        }),
+        CatalogCommand::SetDocument(crate::fixtures::set_slo(
+            TenantId::parse("anvil").unwrap(),
+            "errors",
+            r#"{"service":"shop","target":99.9}"#,
+        )),
         CatalogCommand::SetSampling(SetSampling {
             tenant: TenantId::parse("anvil").unwrap(),
             sampling: Some(TenantSampling {

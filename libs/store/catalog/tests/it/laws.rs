@@ -105,7 +105,7 @@ fn any_command() -> impl Strategy<Value = CatalogCommand> {
             CatalogCommand::SetTenantLimits(SetTenantLimits { tenant: tenant(owner), limits })
         }),
         1 => (0..3usize, "[ab]", "[{}]{0,2}").prop_map(|(owner, name, document)| {
-            CatalogCommand::SetSlo(SetSlo { tenant: tenant(owner), name, document, replaces: None })
+            CatalogCommand::SetDocument(crate::fixtures::set_slo(tenant(owner), &name, &document))
         }),
         1 => (0..3usize, prop::option::of(0..40u64)).prop_map(|(owner, hours)| {
             let rules = |hours| TenantSampling {

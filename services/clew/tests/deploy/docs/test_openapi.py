@@ -22,7 +22,7 @@ OPERATIONS = {
     for method, operation in item.items()
     if method in ("get", "put", "post", "delete", "options")
 }
-PERMISSIONS = ["write", "read", "delete", "mute", "monitor", "operate"]
+PERMISSIONS = ["write", "read", "delete", "mute", "annotate", "monitor", "operate"]
 FORM = "application/x-www-form-urlencoded"
 
 NOW = int(time.time())
@@ -153,6 +153,8 @@ READS = [
     ("getUsage", RANGE, "stored"),
     ("getSamplingForecast", {"target_percent": 50, **RANGE}, "stages"),
     ("getSlo", {"name": "orders"}, "target"),
+    ("previewAlertRule", {"query": "{} | count_over_time() by (span.pod) > 0"}, "periods"),
+    ("checkRelease", {"service": "shop", "version": "2"}, "reason"),
     ("getBuildInfo", {}, "version"),
     ("getStatus", {}, "roles"),
     ("getClusterStatus", {}, "shards"),
@@ -223,6 +225,21 @@ def test_receivers_and_recurring_rules_match_their_schemas(start):
     assert rule["warnings"] and rule["recurrence"] == recurrence
 
 
+def test_documents_match_their_schemas(server):
+    name = {"name": "a"}
+    documents = {"AlertRule": {"query": "{} | count_over_time() by (span.pod) > 0", "window": "1h", "for": "20m"},
+                 "Board": {"since": "6h", "panels": [{"title": "All", "query": "{}"}]},
+                 "Marker": {"text": "Version 2", "time": "now-5m"}}
+    for kind, body in documents.items():
+        assert check(server, f"put{kind}", {**name, "author": "ci"}, body) == check(server, f"get{kind}", name)
+    assert len(check(server, "listDocuments", name)["documents"]) == len(documents)
+    assert check(server, "listAlertRules")["rules"][0]["alerts"]
+    assert check(server, "promAlerts")["data"]["alerts"]
+    assert check(server, "listMarkers", RANGE | {"end": int(time.time())})["markers"]
+    for kind in documents:
+        check(server, f"delete{kind}", name)
+
+
 def test_errors_are_described(server):
     check(server, "search", {"q": "{"}, status=400)
     check(server, "getTraceV1", {"id": UNKNOWN}, status=404)
@@ -261,7 +278,7 @@ def test_operations_need_the_described_permissions(start, tmp_path):
         headers[permission] = {"Authorization": f"Bearer {made.stdout.strip()}"}
     server = start(f"access.file={file}")
     accepted = {"none": PERMISSIONS, "authenticated": PERMISSIONS, "monitor": ["monitor", "operate"],
-                "mute": ["mute", "operate"]}
+                "mute": ["mute", "operate"], "annotate": ["annotate", "operate"]}
     wrong = []
     for name, (_, _, _, operation) in OPERATIONS.items():
         needed = operation["x-permission"]

@@ -71,6 +71,8 @@ def test_the_demo_has_logs_owners_and_slos_and_sound_instrumentation(shop: Clew)
     assert slos["demo-checkout"]["good"] < slos["demo-checkout"]["total"]
     assert slos["demo-search"]["budgetLeft"] > 0.5
     assert shop.get("/api/usage").json()["findings"] == []
+    documents = {document["name"] for document in shop.get_json("/api/documents")["documents"]}
+    assert documents >= {"demo-shop", "demo-failures", "demo-flag"}
 
 
 @pytest.mark.usefixtures("end")

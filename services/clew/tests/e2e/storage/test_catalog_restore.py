@@ -7,7 +7,7 @@ import shutil
 import pytest
 
 from cluster import ClusterLedger, wait_until, when_complete
-from harness import run_clew
+from harness import run_checked, run_clew
 from ledger import Ledger
 from separate_metastore import Apart, send
 
@@ -22,6 +22,8 @@ def test_all_disks_of_the_metastore_are_lost_and_a_backup_is_restored(apart):
     ledger = ClusterLedger(apart)
     send(ledger)
     apart.flush()
+    for text in ("first", "second"):
+        run_checked("mark", text, "--name=a", f"--url={apart.nodes[0].url}")
     backup = apart.clew("catalog", "backup")
     assert backup.returncode == 0, backup.stderr
     listed = json.loads(apart.with_bucket("catalog", "list", "--json").stdout)
@@ -41,6 +43,8 @@ def test_all_disks_of_the_metastore_are_lost_and_a_backup_is_restored(apart):
     apart.restore("restore")
     apart.wait_restored()
     apart.verify(ledger)
+    history = run_checked("document", "history", "marker", "a", f"--url={apart.nodes[0].url}")
+    assert "first" in history.stdout and "second" in history.stdout, history
     # A member that has the catalog does not take another one.
     again = apart.clew("catalog", "restore")
     assert again.returncode == 1 and "has a catalog" in again.stderr, again

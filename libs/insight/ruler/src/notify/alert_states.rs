@@ -33,9 +33,9 @@ impl AlertStates {
         self.0.is_empty()
     }
 
-    /// The body for `POST /api/v2/alerts`.
-    pub(super) fn to_json(&self, now: UnixNanos) -> Value {
-        self.0.iter().map(|(labels, state)| state.to_json(labels, "diagnosis", now)).collect()
+    /// The body for `POST /api/v2/alerts`. `link` names the annotation with the page of an alert.
+    pub(super) fn to_json(&self, link: &str, now: UnixNanos) -> Value {
+        self.0.iter().map(|(labels, state)| state.to_json(labels, link, now)).collect()
     }
 }
 
@@ -66,7 +66,11 @@ mod tests {
                 json!({"labels": {"slo": "a"}, "annotations": {"summary": "b"},
                        "startsAt": time(start), "endsAt": time(end)})
             });
-            assert_eq!(states.to_json(now), expected.into_iter().collect::<Value>(), "{minute}");
+            assert_eq!(
+                states.to_json("link", now),
+                expected.into_iter().collect::<Value>(),
+                "{minute}"
+            );
         }
     }
 }

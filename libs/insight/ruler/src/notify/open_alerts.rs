@@ -11,11 +11,15 @@ use clew_runtime::ServiceError;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use crate::notify::alert::AlertLabels;
+use super::alert::AlertLabels;
+use super::alert_senders::AlertSource;
 use crate::ruler::Ruler;
 
 /// The first line of a record, with the version of its format. Each further line is an alert.
 const HEADER: &str = "open alerts 1\n";
+
+/// Rules can have very many alerts, which must not take the room of the records of SLOs.
+const RULE_ALERTS_MAX: usize = 2_000;
 
 /// A full catalog evicts records that were not written for an hour.
 const REWRITE_INTERVAL: Duration = Duration::from_secs(600);
@@ -37,6 +41,7 @@ pub(super) struct OpenAlert {
 /// left are found, too.
 pub(super) struct OpenAlertStore<'a> {
     ruler: &'a Ruler,
+    source: AlertSource,
     /// What the catalog has. `None` until it has been read under this lease.
     stored: Option<Vec<OpenAlert>>,
     /// On the monotonic clock.
@@ -44,8 +49,8 @@ pub(super) struct OpenAlertStore<'a> {
 }
 
 impl<'a> OpenAlertStore<'a> {
-    pub(super) fn new(ruler: &'a Ruler) -> Self {
-        OpenAlertStore { ruler, stored: None, rewrite_at: Duration::ZERO }
+    pub(super) fn new(ruler: &'a Ruler, source: AlertSource) -> Self {
+        OpenAlertStore { ruler, source, stored: None, rewrite_at: Duration::ZERO }
     }
 
     /// The alerts that the last holder of the lease has left open. They are only returned once.
@@ -54,12 +59,15 @@ impl<'a> OpenAlertStore<'a> {
             return Ok(None);
         }
         let records = self.ruler.stored_records(&TenantId::single()).await?;
-        self.stored = Some(decode(&records));
+        self.stored = Some(decode(self.source, &records));
         Ok(self.stored.clone())
     }
 
     /// Replaces the stored alerts, once they have been taken over.
-    pub(super) async fn store(&mut self, open: Vec<OpenAlert>) -> Result<(), ServiceError> {
+    pub(super) async fn store(&mut self, mut open: Vec<OpenAlert>) -> Result<(), ServiceError> {
+        if self.source == AlertSource::Rule {
+            open.truncate(RULE_ALERTS_MAX);
+        }
         let (tenant, now) = (TenantId::single(), self.ruler.deps.clock.monotonic());
         if self.stored.as_ref().is_none_or(|stored| *stored == open && now < self.rewrite_at) {
             return Ok(());
@@ -67,7 +75,7 @@ impl<'a> OpenAlertStore<'a> {
         // After a failure, it is not known what the catalog has.
         self.rewrite_at = Duration::ZERO;
         let records = self.ruler.stored_records(&tenant).await?;
-        for (key, record) in encode(&open, &records) {
+        for (key, record) in encode(self.source, &open, &records) {
             let command =
                 RecordSlo { tenant: tenant.clone(), key, record, revision: records.revision };
             self.ruler.coordinator.store_record(command).await?;
@@ -77,19 +85,23 @@ impl<'a> OpenAlertStore<'a> {
     }
 }
 
-fn record_key(number: u64) -> u64 {
-    clew_model::hash::hash(number, b"open alerts")
+fn record_key(source: AlertSource, number: u64) -> u64 {
+    let name = match source {
+        AlertSource::Slo => "open alerts",
+        AlertSource::Rule => "open alerts of rules",
+    };
+    clew_model::hash::hash(number, name.as_bytes())
 }
 
 /// The records with alerts, in the order of their numbers.
-fn own_records(records: &StoredRecords) -> Vec<&[u8]> {
-    let found = (0..u64::MAX).map_while(|number| records.by_key.get(&record_key(number)));
+fn own_records(source: AlertSource, records: &StoredRecords) -> Vec<&[u8]> {
+    let found = (0..u64::MAX).map_while(|number| records.by_key.get(&record_key(source, number)));
     found.map(|record| &record[..]).collect()
 }
 
-fn decode(records: &StoredRecords) -> Vec<OpenAlert> {
+fn decode(source: AlertSource, records: &StoredRecords) -> Vec<OpenAlert> {
     let mut open = Vec::new();
-    for record in own_records(records) {
+    for record in own_records(source, records) {
         let lines = record.strip_prefix(HEADER.as_bytes()).unwrap_or_default();
         let alerts = serde_json::Deserializer::from_slice(lines).into_iter::<OpenAlert>();
         open.extend(alerts.map_while(Result::ok));
@@ -99,7 +111,7 @@ fn decode(records: &StoredRecords) -> Vec<OpenAlert> {
 
 /// The records to write, with their keys. One that is no longer needed cannot be removed, so it is
 /// emptied.
-fn encode(open: &[OpenAlert], before: &StoredRecords) -> Vec<(u64, Vec<u8>)> {
+fn encode(source: AlertSource, open: &[OpenAlert], before: &StoredRecords) -> Vec<(u64, Vec<u8>)> {
     let mut texts = Vec::<String>::new();
     for alert in open {
         let line = format!("{}\n", json!(alert));
@@ -108,12 +120,12 @@ fn encode(open: &[OpenAlert], before: &StoredRecords) -> Vec<(u64, Vec<u8>)> {
             _ => texts.push(format!("{HEADER}{line}")),
         }
     }
-    let used = own_records(before).iter().rposition(|record| record.len() > HEADER.len());
+    let used = own_records(source, before).iter().rposition(|record| record.len() > HEADER.len());
     texts.resize(texts.len().max(used.map_or(0, |last| last + 1)), HEADER.to_owned());
     texts
         .into_iter()
         .zip(0..)
-        .map(|(text, number)| (record_key(number), text.into_bytes()))
+        .map(|(text, number)| (record_key(source, number), text.into_bytes()))
         .collect()
 }
 
@@ -136,13 +148,14 @@ mod tests {
                 severity: AlertSeverity::Page,
                 start_unix_nanos,
             }));
-            let encoded = encode(&open, &records);
+            let encoded = encode(AlertSource::Slo, &open, &records);
             assert_eq!(encoded.len(), written, "{count}");
             for (key, record) in encoded {
                 assert!(record.len() <= SLO_RECORD_BYTES_MAX);
                 records.by_key.insert(key, Bytes::from(record));
             }
-            assert_eq!(decode(&records), open);
+            assert_eq!(decode(AlertSource::Slo, &records), open);
+            assert_eq!(decode(AlertSource::Rule, &records), []);
         }
     }
 }

@@ -1,5 +1,5 @@
-//! Sends the alerts of SLOs to one receiver: all of them to an Alertmanager, and their changes to a
-//! webhook.
+//! Sends the alerts of SLOs or of alert rules to one receiver: all of them to an Alertmanager, and
+//! their changes to a webhook.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,76 +10,111 @@ use clew_api::variant_name;
 use clew_model::time::format_rfc3339;
 use clew_model::{TenantId, UnixNanos};
 use clew_rollup::{ServiceIdentity, ServiceScope};
-use clew_slo::Slo;
 use serde_json::{Value, json};
 
-use super::alert_rules::alert_summary;
+use super::alert::{AlertLabels, AlertState};
 use super::alert_states::AlertStates;
+use super::alertmanager::AlertmanagerClient;
 use super::open_alerts::OpenAlert;
+use super::receiver::NotificationRoute;
+use super::text::neutralize_markup;
+use super::webhook::{WebhookClient, WebhookMessage};
 use crate::config::{IncidentsConfig, ReceiverConfig};
-use crate::notify::alert::{AlertLabels, AlertState};
-use crate::notify::alertmanager::AlertmanagerClient;
-use crate::notify::receiver::NotificationRoute;
-use crate::notify::webhook::{WebhookClient, WebhookMessage};
 use crate::ruler::Ruler;
+use crate::slo::alert_rules::alert_summary;
 
 /// An Alertmanager gets an alert for at most so many successive owners of a service.
 const OWNERS_MAX: usize = 8;
 
-pub(super) type FiringAlerts = BTreeMap<TenantId, Vec<FiringAlert>>;
+pub(crate) type FiringAlerts = BTreeMap<TenantId, Vec<FiringAlert>>;
+
+/// What alerts come from.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum AlertSource {
+    Slo,
+    Rule,
+}
+
+impl AlertSource {
+    /// The label with the name of the SLO or the rule.
+    pub(crate) const fn label(self) -> &'static str {
+        match self {
+            AlertSource::Slo => "slo",
+            AlertSource::Rule => "rule",
+        }
+    }
+
+    /// The annotation with the page that an alert leads to, and the text of that link.
+    const fn link(self) -> (&'static str, &'static str) {
+        match self {
+            AlertSource::Slo => ("diagnosis", "Diagnose it"),
+            AlertSource::Rule => ("link", "Open the alert"),
+        }
+    }
+
+    /// The summary of an alert of which only the labels are known.
+    fn summary(self, labels: &AlertLabels) -> String {
+        let [name, service, source] = ["alertname", "service", self.label()]
+            .map(|label| labels.get(label).map_or("", String::as_str));
+        match self {
+            AlertSource::Slo => alert_summary(name, service, source),
+            AlertSource::Rule => neutralize_markup(source),
+        }
+    }
+}
 
 /// Where an evaluation may have missed alerts that fire.
 #[derive(Debug, Default)]
-pub(super) struct EvaluationGaps {
-    /// Whether SLOs of any tenant may be missing.
-    pub(super) lacks_slos: bool,
+pub(crate) struct EvaluationGaps {
+    /// Whether SLOs or rules of any tenant may be missing.
+    pub(crate) lacks_definitions: bool,
     /// Those with spans that cannot be read for now.
-    pub(super) tenants: BTreeSet<TenantId>,
+    pub(crate) tenants: BTreeSet<TenantId>,
+    /// The alert rules whose evaluation has failed, or is partial.
+    pub(crate) rules: BTreeSet<(TenantId, String)>,
 }
 
 impl EvaluationGaps {
     fn is_empty(&self) -> bool {
-        !self.lacks_slos && self.tenants.is_empty()
+        !self.lacks_definitions && self.tenants.is_empty() && self.rules.is_empty()
     }
 
-    fn affect(&self, tenant: &TenantId) -> bool {
-        self.lacks_slos || self.tenants.contains(tenant)
+    fn affect(&self, (tenant, labels): &AlertKey) -> bool {
+        let rule = labels.get(AlertSource::Rule.label());
+        self.lacks_definitions
+            || self.tenants.contains(tenant)
+            || rule.is_some_and(|rule| self.rules.contains(&(tenant.clone(), rule.clone())))
     }
 }
 
 #[derive(Debug, Clone, Default)]
-pub(super) struct FiringAlert {
-    /// Those that every receiver gets.
-    pub(super) labels: AlertLabels,
-    annotations: Value,
-    severity: AlertSeverity,
-    pub(super) service: String,
-    pub(super) scope: ServiceScope,
+pub(crate) struct FiringAlert {
+    /// Those that identify it. The catalog stores them.
+    pub(crate) labels: AlertLabels,
+    /// Those of its series. Receivers get them too, but not the catalog, because they quote spans.
+    pub(crate) series_labels: AlertLabels,
+    pub(crate) annotations: Value,
+    pub(crate) severity: AlertSeverity,
+    /// `None` if it is about several.
+    pub(crate) service: Option<String>,
+    pub(crate) scope: ServiceScope,
     /// The environments in which its service runs. Empty if they are not known.
-    pub(super) environments: BTreeSet<String>,
+    pub(crate) environments: BTreeSet<String>,
+    /// The owner that its rule names.
+    pub(crate) named_owner: Option<String>,
     /// Empty if it has none, and `None` if it is not known.
-    pub(super) owner: Option<String>,
-    pub(super) is_muted: bool,
+    pub(crate) owner: Option<String>,
+    pub(crate) is_muted: bool,
 }
 
 impl FiringAlert {
-    pub(super) fn new(
-        slo: &Slo,
-        severity: AlertSeverity,
-        labels: AlertLabels,
-        annotations: Value,
-    ) -> FiringAlert {
-        let (service, scope) = (slo.service.clone(), slo.total.scope());
-        FiringAlert { labels, annotations, severity, service, scope, ..FiringAlert::default() }
-    }
-
-    /// Empty if the SLO is not limited to one.
+    /// Empty if it is not limited to one.
     pub(super) fn environment(&self) -> &str {
         self.scope.environment.as_deref().unwrap_or_default()
     }
 
     pub(super) fn is_about(&self, service: &ServiceIdentity) -> bool {
-        *service.name == *self.service && self.scope.contains(service)
+        self.service.as_deref() == Some(&service.name) && self.scope.contains(service)
     }
 
     /// Its severity for receivers, which get no pages from some environments.
@@ -121,9 +156,10 @@ struct RoutedAlert<'a> {
 
 type RoutedAlerts<'a> = BTreeMap<AlertKey, RoutedAlert<'a>>;
 
-pub(super) struct SloAlertSender<'a> {
+pub(super) struct AlertSender<'a> {
     ruler: &'a Ruler,
     receiver: &'a ReceiverConfig,
+    source: AlertSource,
     destination: AlertDestination<'a>,
     /// From a takeover until the first evaluation without gaps: see [`adopt_tickets`].
     adopts_tickets: bool,
@@ -148,9 +184,10 @@ impl AlertmanagerAlerts {
         for (key, routed) in firing.iter().filter(|(_, of)| of.is_taken && !of.alert.is_muted) {
             self.states.entry(key.0.clone()).or_default();
             let label_sets = self.label_sets.entry(key.clone()).or_default();
-            if !label_sets.contains(&routed.labels) {
+            let labels = with_series(&routed.labels, &routed.alert.series_labels);
+            if !label_sets.contains(&labels) {
                 label_sets.truncate(OWNERS_MAX - 1);
-                label_sets.push(routed.labels.clone());
+                label_sets.push(labels);
             }
         }
         for (tenant, states) in &mut self.states {
@@ -165,9 +202,15 @@ impl AlertmanagerAlerts {
     }
 }
 
+/// A label of the series does not replace one that the alert has.
+fn with_series(labels: &AlertLabels, series: &AlertLabels) -> AlertLabels {
+    series.clone().into_iter().chain(labels.clone()).collect()
+}
+
 /// An alert of which a webhook knows, or is about to be told.
 struct PostedAlert {
     labels: AlertLabels,
+    series_labels: AlertLabels,
     severity: AlertSeverity,
     state: AlertState,
     is_delivered: bool,
@@ -180,6 +223,7 @@ impl PostedAlert {
         let annotations = routed.alert.annotations.clone();
         PostedAlert {
             labels: routed.labels.clone(),
+            series_labels: routed.alert.series_labels.clone(),
             severity: routed.severity,
             state: AlertState { starts_at: now, resolved_at: None, annotations },
             is_delivered: false,
@@ -187,17 +231,16 @@ impl PostedAlert {
         }
     }
 
-    fn inherited(open: &OpenAlert) -> PostedAlert {
+    fn inherited(source: AlertSource, open: &OpenAlert) -> PostedAlert {
         let mut labels = open.labels.clone();
         if let Some(owner) = &open.owner {
             labels.insert("owner".to_owned(), owner.clone());
         }
-        let [name, service, slo] = ["alertname", "service", "slo"]
-            .map(|label| open.labels.get(label).map_or("", String::as_str));
-        let annotations = json!({"summary": alert_summary(name, service, slo)});
+        let annotations = json!({"summary": source.summary(&open.labels)});
         let starts_at = UnixNanos(open.start_unix_nanos);
         PostedAlert {
             labels,
+            series_labels: AlertLabels::new(),
             severity: open.severity,
             state: AlertState { starts_at, resolved_at: None, annotations },
             is_delivered: true,
@@ -217,8 +260,8 @@ impl PostedAlert {
     }
 }
 
-impl<'a> SloAlertSender<'a> {
-    pub(super) fn new(ruler: &'a Ruler, receiver: &'a ReceiverConfig) -> Self {
+impl<'a> AlertSender<'a> {
+    pub(super) fn new(ruler: &'a Ruler, receiver: &'a ReceiverConfig, source: AlertSource) -> Self {
         let destination = match receiver.kind() {
             ReceiverKind::Alertmanager => {
                 let client = AlertmanagerClient::new(ruler, receiver);
@@ -226,19 +269,20 @@ impl<'a> SloAlertSender<'a> {
             }
             _ => AlertDestination::Webhook(WebhookClient::new(ruler, receiver), BTreeMap::new()),
         };
-        SloAlertSender { ruler, receiver, destination, adopts_tickets: false }
+        AlertSender { ruler, receiver, source, destination, adopts_tickets: false }
     }
 
     /// Continues with those of the alerts that were posted to this receiver.
     pub(super) fn inherit(&mut self, open: &[OpenAlert]) {
-        let receiver = self.receiver;
+        let (receiver, source) = (self.receiver, self.source);
         let AlertDestination::Webhook(_, posted) = &mut self.destination else { return };
         for alert in open.iter().filter(|alert| alert.receiver == receiver.name) {
             let Ok(tenant) = TenantId::parse(&alert.tenant) else { continue };
-            posted.insert((tenant, alert.labels.clone()), PostedAlert::inherited(alert));
+            posted.insert((tenant, alert.labels.clone()), PostedAlert::inherited(source, alert));
         }
-        self.adopts_tickets =
-            receiver.kind() == ReceiverKind::PagerDuty && receiver.severities.is_empty();
+        self.adopts_tickets = source == AlertSource::Slo
+            && receiver.kind() == ReceiverKind::PagerDuty
+            && receiver.severities.is_empty();
     }
 
     /// What the next holder of the lease has to inherit. An Alertmanager ends alerts by itself.
@@ -278,11 +322,12 @@ impl<'a> SloAlertSender<'a> {
         for (tenant, alerts) in firing {
             routed.extend(alerts.iter().map(|alert| self.route(tenant, alert)));
         }
+        let (source, (link, _)) = (self.source, self.source.link());
         match &mut self.destination {
             AlertDestination::Alertmanager(client, alerts) => {
                 alerts.update(&routed, now);
                 let encode = |(tenant, states): (&TenantId, &AlertStates)| {
-                    (tenant.clone(), Bytes::from(states.to_json(now).to_string()))
+                    (tenant.clone(), Bytes::from(states.to_json(link, now).to_string()))
                 };
                 let notifications = Vec::from_iter(alerts.states.iter().map(encode));
                 client.send(&notifications).await
@@ -293,7 +338,7 @@ impl<'a> SloAlertSender<'a> {
                     self.adopts_tickets = !gaps.is_empty();
                 }
                 update_posted(posted, &routed, gaps, now);
-                post_changes(client, posted).await
+                post_changes(source, client, posted).await
             }
         }
     }
@@ -334,22 +379,24 @@ fn update_posted(
     for (key, routed) in wanted {
         posted.entry(key.clone()).or_insert_with(|| PostedAlert::new(routed, now));
     }
-    for (key, PostedAlert { state, is_inherited, .. }) in posted {
+    for (key, PostedAlert { state, is_inherited, series_labels, .. }) in posted {
         match firing.get(key) {
             Some(routed) => {
                 state.resolved_at = None;
                 if std::mem::take(is_inherited) {
                     state.annotations = routed.alert.annotations.clone();
+                    series_labels.clone_from(&routed.alert.series_labels);
                 }
             }
             // After a restart or a failover, shards are often still missing.
-            None if *is_inherited && gaps.affect(&key.0) => {}
+            None if *is_inherited && gaps.affect(key) => {}
             None => state.resolved_at = Some(state.resolved_at.unwrap_or(now)),
         }
     }
 }
 
 async fn post_changes(
+    source: AlertSource,
     client: &mut WebhookClient<'_>,
     posted: &mut BTreeMap<AlertKey, PostedAlert>,
 ) -> bool {
@@ -360,7 +407,7 @@ async fn post_changes(
         let is_firing = alert.state.resolved_at.is_none();
         if is_firing != alert.is_delivered
             && client.is_ready()
-            && client.post(describe(key, alert)).await
+            && client.post(describe(source, key, alert)).await
         {
             alert.is_delivered = is_firing;
         }
@@ -369,8 +416,8 @@ async fn post_changes(
     client.end_round()
 }
 
-fn describe((_, identity): &AlertKey, alert: &PostedAlert) -> WebhookMessage {
-    let PostedAlert { labels, severity, state, .. } = alert;
+fn describe(source: AlertSource, (_, identity): &AlertKey, alert: &PostedAlert) -> WebhookMessage {
+    let PostedAlert { labels, series_labels, severity, state, .. } = alert;
     // The ID depends on no time, so it is the same after a restart.
     let alert_id = clew_model::hash::hash(0, json!(identity).to_string().as_bytes());
     let (status, title) = match state.resolved_at {
@@ -382,27 +429,33 @@ fn describe((_, identity): &AlertKey, alert: &PostedAlert) -> WebhookMessage {
     let annotation = |name: &str| state.annotations[name].as_str();
     let [summary, description] =
         ["summary", "description"].map(|name| annotation(name).unwrap_or_default());
+    let (label, (link, link_text)) = (source.label(), source.link());
+    let labels = with_series(labels, series_labels);
+    let mut json = json!({
+        "version": 1,
+        "key": key,
+        label: labels.get(label),
+        "event": format!("{label}_{status}"),
+        "status": status,
+        "time": format_rfc3339(state.resolved_at.unwrap_or(state.starts_at)),
+        "headline": summary,
+        "impact": description,
+        "link": annotation(link),
+        "labels": labels,
+    });
+    if source == AlertSource::Rule {
+        json["traces"] = annotation("traces").unwrap_or_default().split_whitespace().collect();
+    }
     WebhookMessage {
-        json: json!({
-            "version": 1,
-            "key": key,
-            "slo": labels.get("slo"),
-            "event": format!("slo_{status}"),
-            "status": status,
-            "time": format_rfc3339(state.resolved_at.unwrap_or(state.starts_at)),
-            "headline": summary,
-            "impact": description,
-            "link": annotation("diagnosis"),
-            "labels": labels,
-        }),
+        json,
         key,
         headline: format!("{title}: {summary}"),
         details: description.to_owned(),
-        labels: labels.clone(),
-        link: ("Diagnose it", annotation("diagnosis").map(str::to_owned)),
+        labels,
+        link: (link_text, annotation(link).map(str::to_owned)),
         severity: *severity,
         is_resolved: state.resolved_at.is_some(),
-        alert_key: format!("slo-{alert_id:016x}"),
+        alert_key: format!("{label}-{alert_id:016x}"),
         replaces: None,
     }
 }
@@ -410,13 +463,14 @@ fn describe((_, identity): &AlertKey, alert: &PostedAlert) -> WebhookMessage {
 #[cfg(test)]
 mod tests {
     use AlertSeverity::{Page, Ticket};
+    use AlertSource::Slo;
 
     use super::*;
 
     const NOW: UnixNanos = UnixNanos::from_seconds(60);
 
     fn firing_alert() -> FiringAlert {
-        let (annotations, service) = (json!({}), "cart".to_owned());
+        let (annotations, service) = (json!({}), Some("cart".to_owned()));
         FiringAlert { annotations, severity: Page, service, ..FiringAlert::default() }
     }
 
@@ -473,8 +527,8 @@ mod tests {
         let mut posted = BTreeMap::new();
         round(&mut posted, &[(Page, "a", true)]);
         let (key, alert) = posted.pop_first().unwrap();
-        let inherited = PostedAlert::inherited(&alert.to_open_alert("pager", &key));
-        assert_eq!(describe(&key, &inherited).key, describe(&key, &alert).key);
+        let inherited = PostedAlert::inherited(Slo, &alert.to_open_alert("pager", &key));
+        assert_eq!(describe(Slo, &key, &inherited).key, describe(Slo, &key, &alert).key);
         BTreeMap::from([(key, inherited)])
     }
 
@@ -488,15 +542,27 @@ mod tests {
 
     #[test]
     fn an_inherited_alert_does_not_end_while_its_tenant_cannot_be_evaluated() {
-        for (lacks_slos, tenant, is_ended) in
+        for (lacks_definitions, tenant, is_ended) in
             [(true, "b", false), (false, "a", false), (false, "b", true)]
         {
             let tenants = BTreeSet::from([TenantId::parse(tenant).unwrap()]);
-            let (mut posted, gaps) = (inherited_page(), EvaluationGaps { lacks_slos, tenants });
+            let (mut posted, gaps) = (
+                inherited_page(),
+                EvaluationGaps { lacks_definitions, tenants, rules: BTreeSet::new() },
+            );
             update_posted(&mut posted, &RoutedAlerts::new(), &gaps, NOW);
             let (_, alert) = posted.pop_first().unwrap();
             assert_eq!(alert.state.resolved_at.is_some(), is_ended, "{gaps:?}");
         }
+    }
+
+    #[test]
+    fn a_gap_in_one_rule_holds_only_its_alerts() {
+        let tenant = TenantId::single();
+        let rules = BTreeSet::from([(tenant.clone(), "a".to_owned())]);
+        let gaps = EvaluationGaps { rules, ..EvaluationGaps::default() };
+        let key = |rule: &str| (tenant.clone(), [("rule".to_owned(), rule.to_owned())].into());
+        assert!(gaps.affect(&key("a")) && !gaps.affect(&key("b")));
     }
 
     #[test]
@@ -512,7 +578,7 @@ mod tests {
         let (alert, mut alerts) = (firing_alert(), AlertmanagerAlerts::default());
         let mut firing_owners = |firing: &[(AlertSeverity, &str, bool)]| {
             alerts.update(&routed(&alert, firing), NOW);
-            let sent = alerts.states.values().next().unwrap().to_json(NOW);
+            let sent = alerts.states.values().next().unwrap().to_json("link", NOW);
             let firing =
                 sent.as_array().unwrap().iter().filter(|of| of["endsAt"] != of["startsAt"]);
             firing.map(|of| of["labels"]["owner"].as_str().unwrap()).collect::<String>()

@@ -1,0 +1,123 @@
+//! `/api/documents`: what users write for a tenant, with its authors and earlier versions.
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
+
+use crate::ApiQuery;
+use crate::link::escape;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS))]
+#[serde(rename_all = "snake_case")]
+pub enum DocumentKind {
+    Slo,
+    AlertRule,
+    Board,
+    Marker,
+}
+
+impl DocumentKind {
+    pub const ALL: [DocumentKind; 4] =
+        [DocumentKind::Slo, DocumentKind::AlertRule, DocumentKind::Board, DocumentKind::Marker];
+
+    /// The key of the list of such documents in a file.
+    pub const fn plural(self) -> &'static str {
+        match self {
+            DocumentKind::Slo => "slos",
+            DocumentKind::AlertRule => "alert_rules",
+            DocumentKind::Board => "boards",
+            DocumentKind::Marker => "markers",
+        }
+    }
+
+    /// Where the document with this name is read, written and removed.
+    pub fn path(self, name: &str) -> String {
+        format!("/api/{}/{}", self.plural().replace('_', "-"), escape(name))
+    }
+
+    /// Reads the singular or the plural, with `_` or `-`.
+    pub fn parse(text: &str) -> Option<DocumentKind> {
+        let word = text.to_ascii_lowercase().replace('-', "_");
+        let is_named = |kind: &DocumentKind| {
+            kind.plural() == word || kind.plural().strip_suffix('s') == Some(&word)
+        };
+        DocumentKind::ALL.into_iter().find(is_named)
+    }
+}
+
+/// List SLOs, alert rules, boards and markers as they were written
+///
+/// SLOs from the files in `querier.slo.path` are not among them.
+#[derive(Debug, Clone, Default, PartialEq, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS), ts(optional_fields))]
+pub struct DocumentsQuery {
+    /// By default, all kinds.
+    pub kind: Option<DocumentKind>,
+    /// Only the documents with this name, with their earlier versions.
+    pub name: Option<String>,
+}
+
+impl ApiQuery for DocumentsQuery {
+    const PATH: &str = "/api/documents";
+    type Response = DocumentsResponse;
+}
+
+/// The documents, sorted by kind and name.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS), ts(optional_fields))]
+pub struct DocumentsResponse {
+    pub documents: Vec<DocumentReport>,
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS), ts(optional_fields))]
+pub struct DocumentReport {
+    pub kind: DocumentKind,
+    pub name: String,
+    /// The current one first. Without the parameter `name`, it is the only one.
+    pub versions: Vec<DocumentVersionReport>,
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS), ts(optional_fields))]
+pub struct DocumentVersionReport {
+    #[cfg_attr(test, ts(type = "Record<string, unknown>"))]
+    pub content: Map<String, Value>,
+    /// For the header `If-Match`.
+    pub etag: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub author: Option<String>,
+    /// Absent for an SLO from before the upgrade to release 0.6.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(extend("format" = "date-time")))]
+    pub time: Option<String>,
+}
+
+/// The body of `/api/boards/{name}`: titled queries in an order.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS), ts(optional_fields))]
+#[serde(deny_unknown_fields)]
+pub struct Board {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub description: Option<String>,
+    /// The time range with which the board opens, such as `6h`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub since: Option<String>,
+    #[cfg_attr(test, schemars(length(max = 30)))]
+    pub panels: Vec<BoardPanel>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS), ts(optional_fields))]
+#[serde(deny_unknown_fields)]
+pub struct BoardPanel {
+    pub title: String,
+    /// TraceQL. A metrics query is shown as a chart, and a search as a list of traces.
+    pub query: String,
+}
+
+#[cfg(test)]
+pub(crate) fn describe(api: &mut crate::generate::ApiDescription) {
+    api.query::<DocumentsQuery>("listDocuments", "Documents");
+    api.body::<Board>();
+}

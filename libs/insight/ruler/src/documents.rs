@@ -1,0 +1,82 @@
+//! Keeps the documents of one kind parsed. After a change, only the changed ones are read again.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use clew_catalog::{DocumentKind, SetDocument, SettingVersion};
+use clew_coordinator::DocumentFilter;
+use clew_model::{ErrorKind, TenantId};
+use clew_proto::metastore::v1::StoredDocument;
+use clew_runtime::ServiceError;
+use parking_lot::Mutex;
+
+use crate::ruler::Ruler;
+
+/// How long the metastore may take to respond. After that, the last known documents are used.
+pub(crate) const METASTORE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// By tenant and name. `None` for one that cannot be parsed, because it may be from a later release.
+pub(crate) type ParsedDocuments<T> = Arc<BTreeMap<(TenantId, String), Option<Arc<T>>>>;
+
+/// The documents of all tenants, with the revision of the catalog at which they were read.
+#[derive(Debug)]
+pub(crate) struct DocumentCache<T>(Mutex<(u64, ParsedDocuments<T>)>);
+
+impl<T> Default for DocumentCache<T> {
+    fn default() -> Self {
+        DocumentCache(Mutex::default())
+    }
+}
+
+impl<T> DocumentCache<T> {
+    /// The documents as they were last read.
+    pub(crate) fn last(&self) -> ParsedDocuments<T> {
+        Arc::clone(&self.0.lock().1)
+    }
+
+    /// The current documents.
+    pub(crate) async fn refresh(
+        &self,
+        ruler: &Ruler,
+        kind: DocumentKind,
+        parse: impl Fn(&StoredDocument) -> Option<T>,
+    ) -> Result<ParsedDocuments<T>, ServiceError> {
+        let (known_revision, known) = self.0.lock().clone();
+        // Without multitenancy, the documents of other tenants are left over from before.
+        let only = (!ruler.config.multitenancy_enabled).then(TenantId::single);
+        let filter = DocumentFilter { kind, tenant: only.as_ref(), name: None, known_revision };
+        let read = ruler.deps.clock.timeout(METASTORE_TIMEOUT, ruler.coordinator.documents(filter));
+        let message = "the metastore does not respond";
+        let listing = read
+            .await
+            .ok_or_else(|| ServiceError::new(ErrorKind::Unavailable, "timeout", message))??;
+        let entry = |stored: &StoredDocument| {
+            let key = (TenantId::parse(&stored.tenant).ok()?, stored.name.clone());
+            let parsed = match stored.content.is_empty() {
+                true => known.get(&key)?.clone(),
+                false => parse(stored).map(Arc::new),
+            };
+            Some((key, parsed))
+        };
+        let current = Arc::new(listing.documents.iter().filter_map(entry).collect());
+        *self.0.lock() = (listing.revision, Arc::clone(&current));
+        Ok(current)
+    }
+}
+
+impl Ruler {
+    /// Stores or removes a document, and returns its new version. This querier uses it immediately,
+    /// the others after a few seconds.
+    ///
+    /// # Errors
+    /// [`ServiceError`] if the metastore is unavailable, or refuses it.
+    pub async fn set_document(&self, command: SetDocument) -> Result<SettingVersion, ServiceError> {
+        let (kind, version) = (command.key.kind, SettingVersion::of_document(&command.content));
+        self.coordinator.set_document(command).await?;
+        if kind == DocumentKind::Slo {
+            self.expire_loaded_slos();
+        }
+        Ok(version)
+    }
+}

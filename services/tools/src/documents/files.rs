@@ -1,0 +1,141 @@
+//! Reads the files of `clew document apply`. They have the form of the files in `querier.slo.path`,
+//! with a list for each kind of document.
+
+use std::path::{Path, PathBuf};
+
+use clew_api::documents::DocumentKind;
+use clew_config::yaml::{self, YamlNode, YamlValue};
+use clew_config::{read_text, read_text_file};
+use serde_json::Value;
+
+use crate::terminal::{escape, print_note};
+
+const LISTS: &str = "use the lists slos, alert_rules, boards and markers";
+
+/// A document in a file.
+#[derive(Debug)]
+pub(super) struct FileEntry {
+    /// The file and the line.
+    pub(super) location: String,
+    pub(super) kind: DocumentKind,
+    pub(super) name: String,
+    pub(super) content: Value,
+}
+
+/// The documents of all files. A file that names a tenant must name the one of the command.
+pub(super) fn read_entries(
+    paths: &[PathBuf],
+    tenant: Option<&str>,
+) -> Result<Vec<FileEntry>, String> {
+    let mut entries: Vec<FileEntry> = Vec::new();
+    for path in paths {
+        let file = path.display().to_string();
+        let text =
+            if path == Path::new("-") { read_text(std::io::stdin()) } else { read_text_file(path) };
+        let text = text.map_err(|error| format!("{file}: {error}"))?;
+        for entry in parse_file(&file, &text, tenant).map_err(|error| format!("{file}: {error}"))? {
+            if let Some(first) =
+                entries.iter().find(|of| (of.kind, &of.name) == (entry.kind, &entry.name))
+            {
+                return Err(format!(
+                    "{}: {:?} is already in {}",
+                    entry.location, entry.name, first.location
+                ));
+            }
+            entries.push(entry);
+        }
+    }
+    match entries.is_empty() {
+        true => Err(format!("there are no documents in the files: {LISTS}")),
+        false => Ok(entries),
+    }
+}
+
+fn parse_file(file: &str, text: &str, tenant: Option<&str>) -> Result<Vec<FileEntry>, String> {
+    let mut entries = Vec::new();
+    for document in yaml::read_all(text).map_err(|error| error.to_string())? {
+        for repeated in &document.repeated {
+            print_note(&escape(&format!("warning: {file}: {repeated}")));
+        }
+        let lists = match &document.root.content {
+            YamlValue::Map(lists) => lists,
+            YamlValue::Null => continue,
+            _ => return Err(format!("line {}: {LISTS}", document.root.line)),
+        };
+        for (key, node) in lists {
+            match (DocumentKind::parse(key), &node.content) {
+                _ if key == "tenant" => check_tenant(&node.to_json(), node.line, tenant)?,
+                (None, _) => {
+                    return Err(format!("line {}: unknown key {key:?}; {LISTS}", node.line));
+                }
+                // All entries are commented out.
+                (Some(_), YamlValue::Null) => {}
+                (Some(kind), YamlValue::List(items)) => {
+                    for item in items {
+                        entries.push(parse_entry(file, kind, item, tenant)?);
+                    }
+                }
+                (Some(_), _) => {
+                    return Err(format!(
+                        "line {}: begin each entry of {key} with `- name:`",
+                        node.line
+                    ));
+                }
+            }
+        }
+    }
+    Ok(entries)
+}
+
+fn parse_entry(
+    file: &str,
+    kind: DocumentKind,
+    node: &YamlNode,
+    tenant: Option<&str>,
+) -> Result<FileEntry, String> {
+    let (mut content, line) = (node.to_json(), node.line);
+    let name = content["name"].as_str().filter(|name| !name.trim().is_empty()).map(str::to_owned);
+    let name = name.ok_or_else(|| format!("line {line}: the entry needs a name"))?;
+    if let Some(named) = content.as_object_mut().and_then(|fields| fields.shift_remove("tenant")) {
+        check_tenant(&named, line, tenant)?;
+    }
+    Ok(FileEntry { location: format!("{file}: line {line}"), kind, name, content })
+}
+
+fn check_tenant(named: &Value, line: usize, tenant: Option<&str>) -> Result<(), String> {
+    match named.as_str().filter(|named| Some(*named) != tenant) {
+        Some(named) => {
+            Err(format!("line {line}: this is for the tenant {named:?}: use --tenant {named}"))
+        }
+        None => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_file_may_have_several_parts_and_empty_lists() {
+        let text =
+            "tenant: a\nslos:\n---\n---\nalert-rules:\n  - {name: 404, tenant: a, for: 5m}\n";
+        let [entry] = &parse_file("a.yaml", text, Some("a")).unwrap()[..] else { panic!() };
+        assert_eq!((entry.kind, &*entry.location), (DocumentKind::AlertRule, "a.yaml: line 6"));
+        assert_eq!(entry.content, serde_json::json!({"name": "404", "for": "5m"}));
+    }
+
+    #[test]
+    fn errors_name_the_line_and_the_remedy() {
+        for (text, expected) in [
+            ("- name: a", "line 1: use the lists"),
+            ("boards: []\nrules: []", "line 2: unknown key \"rules\""),
+            ("boards:\n  name: a", "begin each entry of boards with `- name:`"),
+            ("boards:\n  - panels: []", "line 2: the entry needs a name"),
+            ("boards:\n  - a", "line 2: the entry needs a name"),
+            ("tenant: b", "use --tenant b"),
+        ] {
+            let error = parse_file("a.yaml", text, Some("a")).unwrap_err();
+            assert!(error.contains(expected), "{error}");
+        }
+    }
+}
