@@ -9,6 +9,7 @@ import './style/components.css';
 import './style/compare.css';
 import './style/shell.css';
 import './style/diagnose.css';
+import './style/documents.css';
 import './style/errors.css';
 import './style/home.css';
 import './style/import.css';
@@ -28,6 +29,8 @@ import { lazy } from './shell/lazy.tsx';
 import { restoreScrollOnNavigation } from './shell/scroll.ts';
 import { type Page, Shell } from './shell/shell.tsx';
 
+const AlertsPage = lazy(async () => (await import('./alerts/page.tsx')).AlertsPage);
+const BoardsPage = lazy(async () => (await import('./boards/page.tsx')).BoardsPage);
 const ClusterPage = lazy(async () => (await import('./cluster/page.tsx')).ClusterPage);
 const ComparePage = lazy(async () => (await import('./compare/page.tsx')).ComparePage);
 const DiagnosePage = lazy(async () => (await import('./diagnose/page.tsx')).DiagnosePage);
@@ -53,6 +56,8 @@ const PAGES: Page[] = [
   { path: 'slos', title: 'SLOs', view: SlosPage, listed: true, ranged: true },
   { path: 'usage', title: 'Usage', view: UsagePage, listed: true, ranged: true },
   { path: 'cluster', title: 'Cluster', view: ClusterPage, listed: true, ranged: false },
+  { path: 'alerts', title: 'Alert rules', view: AlertsPage, listed: false, ranged: false },
+  { path: 'boards', title: 'Boards', view: BoardsPage, listed: false, ranged: true },
   { path: 'compare', title: 'Compare', view: ComparePage, listed: false, ranged: false },
   { path: 'import', title: 'Import', view: ImportPage, listed: false, ranged: false },
   { path: 'pins', title: 'Pins', view: PinsPage, listed: false, ranged: false },
@@ -75,7 +80,11 @@ addEventListener('keydown', event => {
 
 const title = (page: string) => PAGES.find(({ path }) => path === page)?.title;
 place.subscribe(({ page, rest }) => {
-  document.title = [['service', 'slos'].includes(page) ? rest[0] : rest[0]?.slice(0, 8), title(page), 'Clew']
+  document.title = [
+    ['service', 'slos', 'alerts', 'boards'].includes(page) ? rest[0] : rest[0]?.slice(0, 8),
+    title(page),
+    'Clew',
+  ]
     .filter(Boolean)
     .join(' · ');
 });

@@ -2,6 +2,7 @@
 import { type ReadonlySignal, useSignal } from '@preact/signals';
 import type { ComponentChildren } from 'preact';
 import { useEffect, useMemo, useRef } from 'preact/hooks';
+import { useChartMarkers } from '../markers/markers.ts';
 import { setRange } from '../route.ts';
 import { dark, zone } from '../settings.ts';
 import { fixedRange, partsOf } from '../time.ts';
@@ -27,6 +28,8 @@ interface Props extends Annotations {
   height?: number;
   /** By default, there is a legend if there are several lines. */
   legend?: boolean;
+  /** The service that it is about, if it is only one. */
+  service?: string | undefined;
 }
 
 const TOOLTIP_LINES_MAX = 8;
@@ -41,9 +44,13 @@ export function Chart(props: Props) {
     least = 0,
     height = 170,
     legend = current.length > 1,
+    service,
+    markers: given,
     ...annotations
   } = props;
-  const { baseline, markers = [] } = annotations;
+  const { baseline } = annotations;
+  // A chart that comes with markers has chosen the releases that concern it.
+  const markers = [...(given ?? []), ...useChartMarkers(times, service, given === undefined)];
   const period = offset.value?.label.toLowerCase();
   const lines = useMemo(
     () => [
@@ -108,7 +115,7 @@ export function Chart(props: Props) {
       <div class="chart-area" ref={holder} style={{ height: `${height}px` }}>
         <div class="chart-canvas" ref={canvas} />
         {failed.value && <p class="faint">The chart could not be loaded. Reload the page.</p>}
-        {layout.value && <Overlay layout={layout.value} show={show} {...annotations} />}
+        {layout.value && <Overlay layout={layout.value} show={show} markers={markers} {...annotations} />}
         {layout.value && complete < times.length && (
           <Incomplete layout={layout.value} from={times[complete - 1]} />
         )}

@@ -17,7 +17,7 @@ export interface Period {
 export interface Marker {
   time: number;
   label: string;
-  kind: 'onset' | 'release';
+  kind: 'onset' | 'release' | 'marker';
 }
 
 /** A span that stands for a value of a series. One beyond the scale is shown at its edge. */
@@ -66,7 +66,7 @@ export function Overlay({ layout, show, baseline, period, markers = [], exemplar
       {placeMarkers(markers, x, width).map(({ marker, position, row, isFlipped }) => (
         <div
           key={`${marker.time} ${marker.label}`}
-          class={`chart-marker chart-${marker.kind}${isFlipped ? ' chart-flipped' : ''}`}
+          class={`chart-marker chart-${marker.kind === 'marker' ? 'mark' : marker.kind}${isFlipped ? ' chart-flipped' : ''}`}
           style={{
             left: `${position}px`,
             top: `${-MARKER_ROW_HEIGHT * (row === undefined ? 0 : row + 1)}px`,

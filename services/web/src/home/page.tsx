@@ -1,5 +1,6 @@
 // The first page: what is wrong now, then all services.
 
+import { BoardList } from '../boards/list.tsx';
 import { diagnoseQuickly } from '../diagnose/diagnosis.ts';
 import { refreshInBackground } from '../freshness.ts';
 import { loadRecentIncidents, RecentIncidents } from '../incidents/recent.tsx';
@@ -80,6 +81,14 @@ export function HomePage() {
         <RecentReleases range={range} />
       </div>
       <ServiceList range={range} load={health} causes={incidentCauses ?? diagnosis.value?.causes ?? []} />
+      <BoardList
+        actions={
+          <>
+            <a href={href('alerts')}>Alert rules</a>
+            <a href={href('boards')}>Markers</a>
+          </>
+        }
+      />
       {slos.value && <SloTable found={slos.value} />}
       {verdict?.health === 'healthy' && (
         <p class="faint">

@@ -14,6 +14,7 @@ import { Examples } from '../diagnose/examples.tsx';
 import { Affected } from '../errors/affected.tsx';
 import type { IncidentReport } from '../generated/api.ts';
 import { useLoad } from '../load.ts';
+import { AddMarker } from '../markers/form.tsx';
 import { MuteButton, MuteNotice } from '../mutes/button.tsx';
 import { PinButton } from '../pins/button.tsx';
 import { href, NONE, place } from '../route.ts';
@@ -137,7 +138,7 @@ function Figures({ incident }: { incident: IncidentReport }) {
 
 function Timeline({ incident }: { incident: IncidentReport }) {
   return (
-    <Card title="Timeline">
+    <Card title="Timeline" actions={<AddMarker incident={incident.id} />}>
       <ol class="incident-timeline">
         {incident.timeline.map(({ at, kind, text }) => (
           <li key={`${at}/${text}`} data-kind={kind}>

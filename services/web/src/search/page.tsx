@@ -1,6 +1,7 @@
 // The search: one field for everything, facets, and the result as traces or as a chart.
 import { useRef } from 'preact/hooks';
 import { Refusal } from '../api.ts';
+import { KeepButtons } from '../documents/keep.tsx';
 import { change, href, place, type Query } from '../route.ts';
 import { Button, Skeleton, Tabs } from '../shell/components.tsx';
 import { Copy } from '../shell/copy.tsx';
@@ -123,6 +124,7 @@ export function SearchPage() {
                 onSelect={tab => tab !== 'query' && show(tab)}
               />
             )}
+            {(metricsQuery || query) && <KeepButtons query={metricsQuery || query} />}
             {view === 'traces' ? (
               <Traces
                 {...{ input, range, box, found }}

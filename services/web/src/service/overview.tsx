@@ -2,14 +2,16 @@
 import { useMemo } from 'preact/hooks';
 import { Chart, type Marker } from '../chart/chart.tsx';
 import { alignEarlier } from '../chart/options.tsx';
+import { KeepButtons } from '../documents/keep.tsx';
 import { formatLatency, formatMillis } from '../map/format.ts';
 import { errorRateOf, isFailing } from '../map/graph.ts';
 import { FORMATS } from '../search/metrics.ts';
+import { chartQuery } from '../search/views.ts';
 import { Card, Skeleton, Stat } from '../shell/components.tsx';
 import { Failure, Lacking } from '../shell/notices.tsx';
 import { exactCount, formatRate, percent } from '../time.ts';
 import type { ComparedHistories } from './history.ts';
-import { countInUnit, type Subject } from './subject.ts';
+import { countInUnit, figureOf, type Subject } from './subject.ts';
 
 const CHART_HEIGHT = 150;
 
@@ -46,11 +48,16 @@ export function Overview({ subject, histories, markers = [] }: Props) {
         complete={history.complete}
         lines={lines[name]}
         height={CHART_HEIGHT}
+        service={subject.kind === 'service' ? subject.name : undefined}
         {...{ show, least, markers }}
       />
     ) : (
       !histories.value && !histories.error && <Skeleton height={CHART_HEIGHT} />
     );
+  const { q, environment, namespace } = figureOf(subject, subject.filter);
+  const keep = (view: 'rate' | 'errors' | 'latency') => (
+    <KeepButtons query={chartQuery(q, view, [])} scope={{ environment, namespace }} />
+  );
   return (
     <>
       {histories.error && <Failure error={histories.error} />}
@@ -59,6 +66,7 @@ export function Overview({ subject, histories, markers = [] }: Props) {
         <Card>
           <Stat label="Rate" value={formatRate(requests / seconds)} hint={countInUnit(requests, unit)} />
           {chart('rate', FORMATS.rate, 0.01)}
+          {keep('rate')}
         </Card>
         <Card>
           <Stat
@@ -68,6 +76,7 @@ export function Overview({ subject, histories, markers = [] }: Props) {
             tone={isFailing(subject) ? 'bad' : 'neutral'}
           />
           {chart('errors', percent, 0.05)}
+          {keep('errors')}
         </Card>
         <Card>
           <div class="stats">
@@ -75,6 +84,7 @@ export function Overview({ subject, histories, markers = [] }: Props) {
             <Stat label="p99" value={formatMillis(percentiles?.p99_ms)} hint="1% take longer" />
           </div>
           {chart('latency', formatLatency, 0.001)}
+          {keep('latency')}
         </Card>
       </div>
     </>

@@ -1,6 +1,7 @@
 // One SLO: its budget and burn rate over time, and the incidents that spent the budget.
 import { useMemo } from 'preact/hooks';
 import { Chart } from '../chart/chart.tsx';
+import { Versions } from '../documents/versions.tsx';
 import type { SloReport } from '../generated/api.ts';
 import { loadIncidents } from '../incidents/incident.ts';
 import { IncidentList } from '../incidents/list.tsx';
@@ -50,6 +51,7 @@ export function SloDetails({ slo }: { slo: SloReport }) {
         </Button>
       </PageHeader>
       {isEditing && <SloEditor slo={slo} onClose={toggle} />}
+      {isEditing && <Versions kind="slo" name={slo.name} />}
       {slo.note && <p class="notice">{slo.note}</p>}
       <Card>
         <div class="stats">

@@ -26,6 +26,8 @@ const FIELDS: Record<FieldName, [label: string, hint: string]> = {
   requests_min: ['Minimum requests', 'No alert with fewer; 100 if empty'],
   description: ['Description', ''],
   filter: ['Filter', 'TraceQL, instead of service, namespace and operation'],
+  good: ['Good requests', 'TraceQL; if empty, those that did not fail'],
+  bad: ['Bad requests', 'TraceQL, instead of the good ones'],
 };
 
 /** The others are folded away at first, unless the SLO has a filter. */
@@ -137,11 +139,11 @@ export function SloForm({ stored, etag, onClose }: FormProps) {
     <Card title={stored ? 'Edit the SLO' : 'New SLO'}>
       <form class="slo-form" onSubmit={save}>
         <div class="slo-fields">{MAIN_FIELDS.map(input)}</div>
-        <details open={Boolean(stored?.filter)}>
+        <details open={Boolean(stored?.filter ?? stored?.good ?? stored?.bad)}>
           <summary>More: window, environment, filter</summary>
           <div class="slo-fields">{fields.filter(field => !MAIN_FIELDS.includes(field)).map(input)}</div>
         </details>
-        <Preview fields={filled(PREVIEW_FIELDS)} />
+        {!text('good') && !text('bad') && <Preview fields={filled(PREVIEW_FIELDS)} />}
         <Alert class="notice bad" text={problem} />
         <div class="toolbar">
           <button type="submit" class="primary" disabled={isBusy || !name}>
