@@ -22,6 +22,7 @@ import './style/slos.css';
 import './style/span.css';
 import './style/trace.css';
 import './style/usage.css';
+import { BoardsPage } from './boards/page.tsx';
 import { HomePage } from './home/page.tsx';
 import { go, place, refreshed, stampAddress } from './route.ts';
 import { loadSession } from './session.ts';
@@ -30,7 +31,6 @@ import { restoreScrollOnNavigation } from './shell/scroll.ts';
 import { type Page, Shell } from './shell/shell.tsx';
 
 const AlertsPage = lazy(async () => (await import('./alerts/page.tsx')).AlertsPage);
-const BoardsPage = lazy(async () => (await import('./boards/page.tsx')).BoardsPage);
 const ClusterPage = lazy(async () => (await import('./cluster/page.tsx')).ClusterPage);
 const ComparePage = lazy(async () => (await import('./compare/page.tsx')).ComparePage);
 const DiagnosePage = lazy(async () => (await import('./diagnose/page.tsx')).DiagnosePage);
