@@ -7,8 +7,11 @@ use clew_test_features::sampled_cases;
 use proptest::collection::vec;
 use proptest::prelude::*;
 
+use crate::golden::repeated_batches;
 use crate::round_trip::{OPTIONS, build_table, flush};
-use crate::spans::{AttributeValue, Batch, TestSpan, bare_traces_data, batches, traces_data};
+use crate::spans::{
+    AttributeValue, Batch, TestSpan, bare_traces_data, batches, bytes_field, traces_data,
+};
 use crate::types::{request, shop_span, spans_that_repeat_nothing};
 
 /// A sender whose receiver keeps all definitions.
@@ -163,4 +166,30 @@ fn spans_that_repeat_nothing_take_hardly_more_bytes() {
         let (typed, otlp) = sizes(&split(&request(spans, describe)));
         assert!(100 * typed < 120 * otlp, "{case}: {typed} bytes against {otlp}");
     }
+}
+
+/// A log outlives an upgrade. If the compressor changes its bytes, the file stays.
+#[test]
+fn batches_of_feature_level_9_are_read() {
+    let text = |key: &str, text: String| (key.to_owned(), AttributeValue::Text(text));
+    let mut batches = repeated_batches();
+    for (at, span) in (0u32..).zip(batches.iter_mut().flat_map(|batch| &mut batch.spans)) {
+        span.attributes.extend([
+            text("hex", format!("{:08x}", at / 2)),
+            text("uuid", format!("{at:08x}-0123-4567-89ab-cdef01234567")),
+            ("double".to_owned(), AttributeValue::Double(f64::from(at) / 3.0)),
+        ]);
+    }
+    let requests = Vec::from_iter(batches.chunks(3).map(traces_data));
+    let (mut sender, mut store) = (Sender::new(1), TypeStore::new(3));
+    let written = requests.iter().flat_map(|request| bytes_field(1, &sender.send(request)));
+    std::fs::write(concat!(env!("CARGO_TARGET_TMPDIR"), "/typed.batches"), Vec::from_iter(written))
+        .unwrap();
+    let stored = messages(include_bytes!("../golden/typed.batches"), 1);
+    let read =
+        stored.map(|stored| store.decode(stored.unwrap()).unwrap().to_otlp().unwrap().into());
+    assert!(
+        flush(&build_table(&Vec::from_iter(read)), &OPTIONS)
+            == flush(&build_table(&requests), &OPTIONS)
+    );
 }
