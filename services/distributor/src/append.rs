@@ -15,7 +15,7 @@ use tokio::sync::oneshot;
 
 use crate::context::IngestContext;
 use crate::error::PushError;
-use crate::pack::{CarriedDefinitions, PackedBatch, pack_requests};
+use crate::pack::{CarriedDefinitions, PackOptions, PackedBatch, pack_requests};
 use crate::pending::{AcceptedRequest, PartFailure, PartOutcome, PendingPart, PendingRequest};
 use crate::plan::RequestPart;
 
@@ -102,7 +102,13 @@ async fn append_requests(
     let context = ingest.clone();
     let pack = move || {
         let _cpu = context.deps.cpu.measure(CpuPhase::Receive);
-        pack_requests(&context, requests, carried)
+        let options = PackOptions {
+            bytes_max: context.config.batch_bytes_max.as_usize(),
+            types: context.router.supports_typed_batches().then_some(&context.types),
+            carried,
+            deps: &context.deps,
+        };
+        pack_requests(requests, &options)
     };
     // If packing panics, the channels of the parts close, which fails their requests.
     let Ok(batches) = ingest.deps.tasks.compute(pack).await else { return };

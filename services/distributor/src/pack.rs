@@ -10,13 +10,13 @@ use std::sync::Arc;
 use clew_model::TenantId;
 use clew_model::otlp::Signal;
 use clew_proto::shard::v1::{Batch, ShardBatch};
+use clew_runtime::Deps;
 
 use self::order::{NumberedSpan, SpanSorter, received_sizes};
-use crate::context::IngestContext;
 use crate::error::PushError;
 use crate::pending::{AcceptedRequest, PendingPart, PendingRequest};
 use crate::router::LeaderNode;
-use crate::tenant_types::{TenantTypes, TypedBatch};
+use crate::tenant_types::{TenantTypeCache, TenantTypes, TypedBatch};
 
 /// Which definitions of span types a batch carries.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -25,6 +25,16 @@ pub(crate) enum CarriedDefinitions {
     New,
     /// All that it uses, so that no shard can refuse it for their lack.
     All,
+}
+
+/// How batches are made.
+pub(crate) struct PackOptions<'a> {
+    /// The size of a batch as OTLP, unless a single part is larger.
+    pub(crate) bytes_max: usize,
+    /// `None` while some node cannot read typed batches.
+    pub(crate) types: Option<&'a TenantTypeCache>,
+    pub(crate) carried: CarriedDefinitions,
+    pub(crate) deps: &'a Deps,
 }
 
 /// The definitions that a typed batch carries, and their table.
@@ -111,19 +121,17 @@ struct PlannedBatch {
     raw_bytes: usize,
 }
 
-/// Packs requests of one tenant into batches of up to `batch_bytes_max` as OTLP, unless a
-/// single part is larger. Parts whose batch does not fit into memory are refused here.
+/// Packs requests of one tenant. Parts whose batch does not fit into memory are refused here.
 pub(crate) fn pack_requests(
-    ingest: &IngestContext,
     pending: Vec<PendingRequest>,
-    carried: CarriedDefinitions,
+    options: &PackOptions<'_>,
 ) -> Vec<PackedBatch> {
     let (requests, parts): (Vec<_>, Vec<_>) =
         pending.into_iter().map(|pending| (pending.request, pending.parts)).unzip();
     let mut packer =
-        BatchPacker { ingest, sorter: SpanSorter::new(&requests), requests: &requests, carried };
+        BatchPacker { options, requests: &requests, sorter: SpanSorter::new(&requests) };
     let mut packed = Vec::new();
-    for planned in plan_batches(&requests, parts, ingest.config.batch_bytes_max.as_usize()) {
+    for planned in plan_batches(&requests, parts, options.bytes_max) {
         let made = packer.make_batch(&planned);
         let parts = planned.parts.into_iter().map(|(at, part)| (requests[at].clone(), part));
         match made {
@@ -176,10 +184,9 @@ fn plan_batches(
 
 /// Encodes the batches of some requests.
 struct BatchPacker<'a> {
-    ingest: &'a IngestContext,
+    options: &'a PackOptions<'a>,
     requests: &'a [Arc<AcceptedRequest>],
     sorter: SpanSorter<'a>,
-    carried: CarriedDefinitions,
 }
 
 impl BatchPacker<'_> {
@@ -208,9 +215,14 @@ impl BatchPacker<'_> {
             ..Batch::default()
         };
         let mut definitions = None;
-        if !batch.logs && self.ingest.router.supports_typed_batches() {
-            definitions =
-                Some(self.put_typed(&first.tenant, planned.key.shard, &spans, &mut batch)?);
+        if let Some(cache) = self.options.types.filter(|_| !batch.logs) {
+            definitions = Some(self.put_typed(
+                cache,
+                &first.tenant,
+                planned.key.shard,
+                &spans,
+                &mut batch,
+            )?);
         } else {
             let encoded = otlp::encode(&self.sorter, &spans);
             batch.raw_bytes = encoded.len() as u64;
@@ -223,14 +235,15 @@ impl BatchPacker<'_> {
 
     fn put_typed(
         &self,
+        cache: &TenantTypeCache,
         tenant: &TenantId,
         shard: u32,
         spans: &[NumberedSpan<'_>],
         batch: &mut Batch,
     ) -> Result<SentDefinitions, PushError> {
-        let IngestContext { types: cache, deps, .. } = self.ingest;
+        let PackOptions { deps, carried, .. } = *self.options;
         let types = cache.get(tenant, &deps.rng, deps.clock.monotonic());
-        let shard = (self.carried == CarriedDefinitions::New).then_some(shard);
+        let shard = (carried == CarriedDefinitions::New).then_some(shard);
         let typed = types.encode(shard, spans.len(), |encoder| {
             spans.chunk_by(|a, b| a.scope == b.scope).try_for_each(|run| {
                 let (resource, scope) = (self.sorter.resource(&run[0]), self.sorter.scope(&run[0]));

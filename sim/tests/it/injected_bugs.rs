@@ -10,6 +10,7 @@ fn cheapest_options(name: &str) -> &'static str {
     match name.trim_start_matches("bug::") {
         "ack_before_commit" | "forget_removed" | "index_covers_all" | "purge_first"
         | "seal_too_far" | "trust_own_clock" | "uploads_in_queue" => "--layout single",
+        "seal_in_type_epoch" | "accept_ended_type_epoch" => "--layout single --from 2",
         "any_bucket" => "--layout single --from 13",
         "cut_without_flushed" => "--layout single --from 3",
         "list_drained_first" | "unknown_is_new" => "--layout single --from 2",
