@@ -131,9 +131,10 @@ impl Shard {
             config.retry_after.0,
         );
         let head = Arc::new(Head::new(budget.clone(), deps.rng.next_u64()));
-        let spans_max = config.flush_limits().spans_max;
+        let (own_head, spans_max) = (head.clone(), config.flush_limits().spans_max);
         Arc::new(Shard {
-            type_epochs: TypeEpochs::new(head.clone(), deps.rng.clone(), spans_max).into(),
+            type_epochs: TypeEpochs::new(move || own_head.active(), deps.rng.clone(), spans_max)
+                .into(),
             head,
             recent: Arc::new(RecentFlushes::new(config.trace_horizon.0)),
             log_limiter: RateLimitedLog::new(&deps.clock),

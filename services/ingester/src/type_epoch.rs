@@ -12,7 +12,7 @@ use clew_runtime::Rng;
 use prost::Message as _;
 
 use crate::IngesterError;
-use crate::head::Head;
+use crate::head::HeadSegment;
 
 /// In the log, this stands for no epoch.
 pub(crate) const NO_EPOCH: u64 = 0;
@@ -23,9 +23,8 @@ const SEGMENT_PARTS: u32 = 400;
 
 /// A leader's decisions about type epochs. Whoever proposes batches holds its lock until the outcome is
 /// known, so that no batch of an epoch follows its end.
-#[derive(Debug)]
 pub(crate) struct TypeEpochs {
-    head: Arc<Head>,
+    active_segment: Box<dyn Fn() -> Arc<HeadSegment> + Send + Sync>,
     rng: Rng,
     spans_min: u64,
     open: Option<TypeEpoch>,
@@ -51,9 +50,20 @@ impl TypeEpoch {
 
 impl TypeEpochs {
     /// For a shard whose segments are full at `spans_max`.
-    pub(crate) fn new(head: Arc<Head>, rng: Rng, spans_max: u32) -> TypeEpochs {
+    pub(crate) fn new(
+        active_segment: impl Fn() -> Arc<HeadSegment> + Send + Sync + 'static,
+        rng: Rng,
+        spans_max: u32,
+    ) -> TypeEpochs {
         let spans_min = spans_max.div_ceil(SEGMENT_PARTS).into();
-        TypeEpochs { head, rng, spans_min, open: None, ending_segment: None, ended: None }
+        TypeEpochs {
+            active_segment: Box::new(active_segment),
+            rng,
+            spans_min,
+            open: None,
+            ending_segment: None,
+            ended: None,
+        }
     }
 
     /// The epoch of an entry with these batches that is proposed in `term`.
@@ -64,7 +74,7 @@ impl TypeEpochs {
     ) -> Option<TypeEpoch> {
         self.open.take_if(|open| open.term != term);
         if self.open.is_none() && batches.any(|batch| !batch.typed.is_empty()) {
-            let active = self.head.active();
+            let active = (self.active_segment)();
             if active.size().0 >= self.spans_min && self.ending_segment != Some(active.from) {
                 self.open = Some(TypeEpoch { id: self.rng.next_u64().max(1), term });
             }
@@ -72,15 +82,16 @@ impl TypeEpochs {
         self.open
     }
 
-    /// Ends the open epoch, even one of an earlier leader. Returns the log index up to which the head has to
-    /// consume before its active segment can be sealed.
+    /// Ends the open epoch, or else the one that is `in_head`, which may be an earlier leader's. Returns the log
+    /// index up to which the head has to consume before its active segment can be sealed.
     pub(crate) async fn end(
         &mut self,
+        in_head: Option<u64>,
         group: &ShardGroup,
         timeout: Duration,
     ) -> Result<u64, IngesterError> {
-        self.ending_segment = Some(self.head.active().from);
-        let Some(id) = self.open.take().map(|open| open.id).or(self.head.type_epoch()) else {
+        self.ending_segment = Some((self.active_segment)().from);
+        let Some(id) = self.open.take().map(|open| open.id).or(in_head) else {
             return Ok(0);
         };
         if let Some((_, index)) = self.ended.filter(|(ended, _)| *ended == id) {

@@ -7,44 +7,21 @@ mod definition;
 mod evaluation;
 pub(crate) mod notifier;
 mod preview;
+mod rule_states;
 mod state;
-
-use std::collections::BTreeMap;
-use std::sync::Arc;
-use std::time::Duration;
 
 use clew_api::alert_rules::AlertRuleReport;
 use clew_catalog::DocumentKind;
 use clew_model::TenantId;
 use clew_proto::metastore::v1::StoredDocument;
 use clew_runtime::ServiceError;
-use parking_lot::Mutex;
 
 pub use self::definition::AlertRule;
 pub use self::notifier::prometheus_labels;
-use self::state::RuleState;
-use crate::documents::{DocumentCache, ParsedDocuments};
+pub(crate) use self::rule_states::AlertRuleStates;
+use self::rule_states::RuleKey;
+use crate::documents::ParsedDocuments;
 use crate::ruler::Ruler;
-
-/// The tenant and the name of a rule.
-type RuleKey = (TenantId, String);
-
-/// The alert rules of all tenants, and what this querier last found for each.
-#[derive(Default)]
-pub(crate) struct AlertRuleStates {
-    documents: DocumentCache<AlertRule>,
-    states: Mutex<BTreeMap<RuleKey, RuleState>>,
-}
-
-impl AlertRuleStates {
-    /// The rules that can be parsed. The quickest come first, so that slow ones only delay each other.
-    fn quickest_first(&self, rules: &ParsedDocuments<AlertRule>) -> Vec<(RuleKey, Arc<AlertRule>)> {
-        let parsed = rules.iter().filter_map(|(key, rule)| Some((key.clone(), rule.clone()?)));
-        let (mut rules, states) = (Vec::from_iter(parsed), self.states.lock());
-        rules.sort_by_cached_key(|(key, _)| states.get(key).map_or(Duration::ZERO, |of| of.took));
-        rules
-    }
-}
 
 impl Ruler {
     async fn load_alert_rules(&self) -> Result<ParsedDocuments<AlertRule>, ServiceError> {

@@ -1,6 +1,7 @@
 //! Keeps the documents of one kind parsed. After a change, only the changed ones are read again.
 
-use std::collections::BTreeMap;
+mod cache;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,32 +10,14 @@ use clew_coordinator::DocumentFilter;
 use clew_model::{ErrorKind, TenantId};
 use clew_proto::metastore::v1::StoredDocument;
 use clew_runtime::ServiceError;
-use parking_lot::Mutex;
 
+pub(crate) use self::cache::{DocumentCache, ParsedDocuments};
 use crate::ruler::Ruler;
 
 /// How long the metastore may take to respond. After that, the last known documents are used.
 pub(crate) const METASTORE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// By tenant and name. `None` for one that cannot be parsed, because it may be from a later release.
-pub(crate) type ParsedDocuments<T> = Arc<BTreeMap<(TenantId, String), Option<Arc<T>>>>;
-
-/// The documents of all tenants, with the revision of the catalog at which they were read.
-#[derive(Debug)]
-pub(crate) struct DocumentCache<T>(Mutex<(u64, ParsedDocuments<T>)>);
-
-impl<T> Default for DocumentCache<T> {
-    fn default() -> Self {
-        DocumentCache(Mutex::default())
-    }
-}
-
 impl<T> DocumentCache<T> {
-    /// The documents as they were last read.
-    pub(crate) fn last(&self) -> ParsedDocuments<T> {
-        Arc::clone(&self.0.lock().1)
-    }
-
     /// The current documents.
     pub(crate) async fn refresh(
         &self,

@@ -67,7 +67,8 @@ impl Shard {
     /// See [`TypeEpochs::end`](crate::type_epoch::TypeEpochs::end).
     pub(super) async fn end_type_epoch(&self) -> Result<u64, IngesterError> {
         inject_bug!("bug::seal_in_type_epoch", return Ok(0));
-        self.type_epochs.lock().await.end(&self.group, self.config.append_timeout.0).await
+        let mut epochs = self.type_epochs.lock().await;
+        epochs.end(self.head.type_epoch(), &self.group, self.config.append_timeout.0).await
     }
 
     /// How long a segment that is sealed at `age` may wait for the rest of its traces.
