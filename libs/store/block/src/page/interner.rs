@@ -118,7 +118,7 @@ impl SpanInterner {
         self.add(&raw, row, terms, &mut SpanScratch::default(), out)
     }
 
-    /// Puts the values of a span into the scratch, and returns its shape, unless it has to be kept as OTLP.
+    /// Shreds a span into the scratch buffers and returns its shape, or `None` if it must be kept as OTLP.
     #[inline]
     fn shred<'a>(
         &mut self,

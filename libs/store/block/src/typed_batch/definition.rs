@@ -27,7 +27,7 @@ pub(super) enum DefinitionKind {
     /// It refers to its shape, and for each field with a value to a constant or to [`OPEN`]. Its content is
     /// four varints: the kind, the status code, 1 if it has a parent or else 0, and a size.
     Type = 3,
-    /// A resource or a scope. It refers to constants: its schema URL, and the pieces of its message.
+    /// A resource or a scope. Its references are constants: the schema URL, then each protobuf field.
     Envelope = 4,
 }
 

@@ -64,7 +64,7 @@ struct ReceivedConstant {
 pub(super) struct ReceivedShape {
     /// The ordinals of its fields.
     pub(super) steps: Box<[u32]>,
-    /// The same for equal shapes of all senders.
+    /// A hash of its fields, which does not depend on how a sender numbers them.
     hash: u64,
     /// No span of this shape is smaller.
     length_min: usize,

@@ -299,7 +299,7 @@ impl TypeTable {
             .unwrap_or_else(|| self.add_constant(field, hash, value))
     }
 
-    /// Counts one more batch with an open string. Returns its number if that makes it a constant.
+    /// Records that a batch has this string. Once it is common, makes it a constant and returns its number.
     #[inline]
     pub(super) fn count_string(&mut self, field: u32, hash: u32, value: &[u8]) -> Option<u32> {
         if self.candidates.len() >= CANDIDATES_MAX {
