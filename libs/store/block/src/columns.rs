@@ -9,21 +9,26 @@
 //! their number (varint), the rows of their children counted from the page's first (4 bytes each,
 //! little endian, ascending), then the IDs (8 bytes each). Earlier writers left that out.
 //! One more column may follow: the size of each span as OTLP.
-//! From version 3 on, the first two columns are [`times`], and the others are compressed.
+//! From version 3 on, the first two columns are [`times`], and the others are compressed. From version 4
+//! on, the next four are stored together as [`calls`], and the sizes are a compressed stream of varints.
 
-pub(crate) mod lazy;
+mod calls;
+mod lazy;
 pub(crate) mod narrow;
 pub(crate) mod quantized_duration;
 pub(crate) mod start_seconds;
 pub(crate) mod step_grid;
 mod times;
+mod v3;
 
 use bytes::Bytes;
 use clew_model::wire::{put_varint, unzigzag, zigzag};
 
+pub(crate) use self::calls::CallColumn;
+use self::calls::{CallColumns, CallRow, put_calls};
 use self::lazy::{ColumnEncoding, LazyColumn};
 use self::times::{CallTrees, put_times};
-use crate::encoding::bitpacking::{PackedColumn, put_compressed_column};
+use crate::encoding::bitpacking::PackedColumn;
 use crate::encoding::codec::{Compressor, SectionReader, to_u32, verify_checksum};
 use crate::error::BlockError;
 use crate::format::footer::FormatVersion;
@@ -44,7 +49,18 @@ pub enum ParentLocation {
 }
 
 impl ParentLocation {
-    /// Decodes the value of the parent column at `row`.
+    /// The value of the parent column at `row`.
+    #[inline]
+    fn encode(self, row: u32) -> u64 {
+        match self {
+            ParentLocation::Root => 0,
+            ParentLocation::Elsewhere => 1,
+            ParentLocation::Row(parent) => 2 + zigzag(i64::from(row) - i64::from(parent)),
+        }
+    }
+
+    /// The inverse of [`ParentLocation::encode`].
+    #[inline]
     fn decode(row: u32, coded: u64) -> Option<ParentLocation> {
         Some(match coded {
             0 => ParentLocation::Root,
@@ -58,20 +74,16 @@ impl ParentLocation {
 }
 
 /// Collects the columns of a page row by row.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct ColumnsWriter {
+    version: FormatVersion,
     ids: Vec<u8>,
     starts: Vec<u64>,
     durations: Vec<u64>,
-    resources: Vec<u64>,
-    kinds: Vec<u64>,
-    statuses: Vec<u64>,
-    parents: Vec<u64>,
+    calls: Vec<CallRow>,
     external_parents: ExternalParentIds,
     /// `None` if the block does not store them.
     sizes: Option<Vec<u64>>,
-    /// Whether starts refer to the siblings of their spans.
-    uses_trees: bool,
     zstd: Compressor,
 }
 
@@ -108,8 +120,9 @@ pub(crate) struct ColumnRow {
 
 impl ColumnsWriter {
     pub(crate) fn new(version: FormatVersion, has_sizes: bool) -> ColumnsWriter {
-        let uses_trees = version >= FormatVersion::V4;
-        ColumnsWriter { sizes: has_sizes.then(Vec::new), uses_trees, ..ColumnsWriter::default() }
+        let (ids, starts, durations, calls, external_parents, zstd) = Default::default();
+        let sizes = has_sizes.then(Vec::new);
+        ColumnsWriter { version, ids, starts, durations, calls, external_parents, sizes, zstd }
     }
 
     pub(crate) fn push(&mut self, row: u32, values: &ColumnRow) {
@@ -120,38 +133,42 @@ impl ColumnsWriter {
         self.ids.extend_from_slice(&values.span_id);
         self.starts.push(values.start_in_trace);
         self.durations.push(values.duration);
-        self.resources.push(u64::from(values.resource));
-        self.kinds.push(u64::from(values.kind));
-        self.statuses.push(u64::from(values.status));
+        let ColumnRow { resource, kind, status, parent, .. } = *values;
+        self.calls.push([resource.into(), kind.into(), status.into(), parent.encode(row)]);
         if let Some(sizes) = &mut self.sizes {
             sizes.push(values.size);
         }
-        self.parents.push(match values.parent {
-            ParentLocation::Root => 0,
-            ParentLocation::Elsewhere => 1,
-            ParentLocation::Row(parent) => 2 + zigzag(i64::from(row) - i64::from(parent)),
-        });
     }
 
     /// Appends the chunk of the page and begins the next.
     pub(crate) fn finish(&mut self, out: &mut Vec<u8>) -> Result<(), BlockError> {
         out.append(&mut self.ids);
-        let trees = CallTrees { parents: &self.parents, durations: &self.durations };
-        put_times(out, &self.starts, true, self.uses_trees.then_some(trees), &mut self.zstd)?;
-        put_times(out, &self.durations, false, None, &mut self.zstd)?;
+        match self.version >= FormatVersion::V4 {
+            true => self.put_columns(out)?,
+            false => self.put_v3_columns(out)?,
+        }
         self.starts.clear();
         self.durations.clear();
-        let mut put = |out: &mut Vec<u8>, column: &mut Vec<u64>| -> Result<(), BlockError> {
-            put_compressed_column(out, column, &mut self.zstd)?;
-            column.clear();
-            Ok(())
-        };
-        for column in [&mut self.resources, &mut self.kinds, &mut self.statuses, &mut self.parents]
-        {
-            put(out, column)?;
-        }
+        self.calls.clear();
+        self.sizes.iter_mut().for_each(Vec::clear);
+        Ok(())
+    }
+
+    fn put_columns(&mut self, out: &mut Vec<u8>) -> Result<(), BlockError> {
+        let parents = self.call_column(CallColumn::Parents);
+        let trees = CallTrees { parents: &parents, durations: &self.durations };
+        put_times(out, &self.starts, Some(trees), &mut self.zstd)?;
+        put_times(out, &self.durations, None, &mut self.zstd)?;
+        put_calls(out, &self.calls, &mut self.zstd)?;
         self.external_parents.finish(out);
-        self.sizes.as_mut().map_or(Ok(()), |sizes| put(out, sizes))
+        let Some(sizes) = &self.sizes else { return Ok(()) };
+        let mut varints = Vec::with_capacity(2 * sizes.len());
+        sizes.iter().for_each(|size| put_varint(&mut varints, *size));
+        self.zstd.put_compressed(out, &[&varints])
+    }
+
+    fn call_column(&self, column: CallColumn) -> Vec<u64> {
+        self.calls.iter().map(|row| row[column as usize]).collect()
     }
 }
 
@@ -163,11 +180,8 @@ pub(crate) struct ColumnChunk {
     stored_bytes: usize,
     ids: Bytes,
     starts: LazyColumn,
-    pub(crate) durations: LazyColumn,
-    pub(crate) resources: LazyColumn,
-    pub(crate) kinds: LazyColumn,
-    pub(crate) statuses: LazyColumn,
-    parents: LazyColumn,
+    durations: LazyColumn,
+    calls: CallColumns,
     /// Rows and IDs of [`ExternalParentIds`].
     external_parent_rows: Bytes,
     external_parent_ids: Bytes,
@@ -181,15 +195,18 @@ impl ColumnChunk {
     pub(crate) fn open(bytes: &Bytes, entry: &PageEntry) -> Result<ColumnChunk, BlockError> {
         let (rows, mut rest) = (entry.rows, bytes.clone());
         let ids = rest.split_to(size_of_val(read_span_ids(bytes, entry)?));
-        use ColumnEncoding::{CallTimes, Compressed, Packed, Times};
+        use ColumnEncoding::{CallTimes, Compressed, Packed, Times, V3Times, Varints};
         let (starts, durations, numbers) = match entry.version {
             FormatVersion::V2 => (Packed, Packed, Packed),
-            FormatVersion::V3 => (Times, Times, Compressed),
-            FormatVersion::V4 => (CallTimes, Times, Compressed),
+            FormatVersion::V3 => (V3Times, V3Times, Compressed),
+            FormatVersion::V4 => (CallTimes, Times, Varints),
         };
         let mut next = |encoding| LazyColumn::take(&mut rest, rows, encoding);
-        let (starts, durations, resources) = (next(starts)?, next(durations)?, next(numbers)?);
-        let (kinds, statuses, parents) = (next(numbers)?, next(numbers)?, next(numbers)?);
+        let (starts, durations) = (next(starts)?, next(durations)?);
+        let calls = match entry.version >= FormatVersion::V4 {
+            true => CallColumns::take_joint(&mut rest, rows)?,
+            false => CallColumns::take_apart(&mut rest, rows, numbers)?,
+        };
         let (external_parent_rows, external_parent_ids, mut rest) = parse_external_parents(&rest)?;
         // Bytes after this column are ignored, for forward compatibility.
         let sizes = (!rest.is_empty()).then(|| LazyColumn::take(&mut rest, rows, numbers));
@@ -199,10 +216,7 @@ impl ColumnChunk {
             ids,
             starts,
             durations,
-            resources,
-            kinds,
-            statuses,
-            parents,
+            calls,
             external_parent_rows,
             external_parent_ids,
             sizes: sizes.transpose()?,
@@ -214,10 +228,9 @@ impl ColumnChunk {
     pub(crate) fn parse(bytes: &Bytes, entry: &PageEntry) -> Result<ColumnChunk, BlockError> {
         let mut chunk = ColumnChunk::open(bytes, entry)?;
         chunk.starts();
-        let ColumnChunk { starts, durations, resources, kinds, statuses, parents, sizes, .. } =
-            &mut chunk;
-        let columns = [starts, durations, resources, kinds, statuses, parents];
-        columns.into_iter().chain(sizes).try_for_each(LazyColumn::decode_eagerly)?;
+        let ColumnChunk { starts, durations, calls, sizes, .. } = &mut chunk;
+        [starts, durations].into_iter().chain(sizes).try_for_each(LazyColumn::decode_eagerly)?;
+        calls.decode_eagerly()?;
         if entry.version != FormatVersion::V2 {
             // Without these copies, a cache would keep the columns both compressed and decoded.
             chunk.stored_bytes = 0;
@@ -235,23 +248,32 @@ impl ColumnChunk {
     #[inline]
     pub(crate) fn starts(&self) -> &PackedColumn {
         self.starts.values_with(|| {
-            [&self.parents, &self.durations].map(|column| {
+            [self.calls(CallColumn::Parents), self.durations()].map(|column| {
                 let mut values = Vec::new();
-                column.values().unpack(&mut values);
+                column.unpack(&mut values);
                 values
             })
         })
     }
 
+    #[inline]
+    pub(crate) fn durations(&self) -> &PackedColumn {
+        self.durations.values()
+    }
+
+    #[inline]
+    pub(crate) fn calls(&self, column: CallColumn) -> &PackedColumn {
+        self.calls.values(column)
+    }
+
     /// Fails if one of the columns that were used is malformed.
     pub(crate) fn check(&self) -> Result<(), BlockError> {
-        self.columns().try_for_each(LazyColumn::check)
+        self.columns().try_for_each(LazyColumn::check)?;
+        self.calls.check()
     }
 
     fn columns(&self) -> impl Iterator<Item = &LazyColumn> {
-        let ColumnChunk { starts, durations, resources, kinds, statuses, parents, sizes, .. } =
-            self;
-        [starts, durations, resources, kinds, statuses, parents].into_iter().chain(sizes)
+        [&self.starts, &self.durations].into_iter().chain(&self.sizes)
     }
 
     /// Unpacks the chunk into `rows`, for callers that need every row.
@@ -260,18 +282,17 @@ impl ColumnChunk {
         rows.ids.clear();
         rows.ids.extend_from_slice(self.ids.as_chunks::<ID_BYTES>().0);
         let UnpackedRows { starts, durations, resources, kinds, statuses, parents, .. } = rows;
-        self.starts();
         let columns = [
-            (&self.starts, starts),
-            (&self.durations, durations),
-            (&self.resources, resources),
-            (&self.kinds, kinds),
-            (&self.statuses, statuses),
-            (&self.parents, parents),
+            (self.starts(), starts),
+            (self.durations(), durations),
+            (self.calls(CallColumn::Resources), resources),
+            (self.calls(CallColumn::Kinds), kinds),
+            (self.calls(CallColumn::Statuses), statuses),
+            (self.calls(CallColumn::Parents), parents),
         ];
         for (column, values) in columns {
             values.clear();
-            column.values().unpack(values);
+            column.unpack(values);
         }
         rows.sizes.clear();
         match &self.sizes {
@@ -289,6 +310,7 @@ impl ColumnChunk {
     pub(crate) fn memory_bytes(&self) -> usize {
         size_of::<ColumnChunk>()
             + self.stored_bytes
+            + self.calls.decoded_bytes()
             + self.columns().map(LazyColumn::decoded_bytes).sum::<usize>()
     }
 
@@ -317,19 +339,19 @@ impl ColumnChunk {
     }
 
     pub(crate) fn resource(&self, row: u32) -> Option<u32> {
-        u32::try_from(self.resources.values().get(self.row_offset(row)?)?).ok()
+        u32::try_from(self.calls(CallColumn::Resources).get(self.row_offset(row)?)?).ok()
     }
 
     pub(crate) fn kind(&self, row: u32) -> Option<u8> {
-        u8::try_from(self.kinds.values().get(self.row_offset(row)?)?).ok()
+        u8::try_from(self.calls(CallColumn::Kinds).get(self.row_offset(row)?)?).ok()
     }
 
     pub(crate) fn status(&self, row: u32) -> Option<u8> {
-        u8::try_from(self.statuses.values().get(self.row_offset(row)?)?).ok()
+        u8::try_from(self.calls(CallColumn::Statuses).get(self.row_offset(row)?)?).ok()
     }
 
     pub(crate) fn parent(&self, row: u32) -> Option<ParentLocation> {
-        ParentLocation::decode(row, self.parents.values().get(self.row_offset(row)?)?)
+        ParentLocation::decode(row, self.calls(CallColumn::Parents).get(self.row_offset(row)?)?)
     }
 
     pub(crate) fn absent_parent(&self, row: u32) -> Option<[u8; 8]> {

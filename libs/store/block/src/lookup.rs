@@ -31,7 +31,7 @@ use self::records::{RecordMatch, attribute_match, lookup_resources, lookup_scope
 use self::source::{IndexSource, IndexedTraceInfo, TermSource};
 use crate::error::BlockError;
 use crate::rowset::row_set::{LookupResult, RowSet};
-use crate::term::{KeyScope, SEVERAL_EVENTS, code, intrinsic};
+use crate::term::{KeyScope, SEVERAL_EVENTS, code, intrinsic, long_string_hash};
 
 /// Candidate rows are tested individually if they are at most one in this many.
 pub(crate) const FILTERED_SHARE: u32 = 8;
@@ -149,11 +149,15 @@ fn probe_rare(
     found: &mut LookupResult,
 ) -> Result<(), BlockError> {
     match (probe.code, &probe.values) {
-        (code::STRING, ProbeValues::One(text)) => {
+        (code::STRING | code::LONG_STRING, ProbeValues::One(term)) => {
             let before = found.rows.len();
-            let certain = source.add_rare_text(key, text, &mut found.rows)?;
+            let certain = match probe.code {
+                code::STRING => source.add_rare_text(key, term, &mut found.rows)?,
+                _ => source.add_rare_hash(key, long_string_hash(term), &mut found.rows)?,
+            };
             found.exact &= certain || found.rows.len() == before;
         }
+        // Every range of long strings comes with one of strings, which has the rare ones of both.
         (code::STRING, ProbeValues::Between(..)) => {
             let rows = source.rare_text_rows(key)?;
             found.exact &= rows.is_empty() || admits_all_rare_texts(source, key, probe)?;

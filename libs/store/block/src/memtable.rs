@@ -266,8 +266,15 @@ impl SpanTable {
             if span.frame != at {
                 at = span.frame;
                 let frame: &ResourceScopeRef<'_> = &batch.frames[at];
-                resource = self.resources.intern(&frame.resource, frame.resource_schema_url);
-                scope = self.scopes.intern(&frame.scope, frame.scope_schema_url);
+                let mut intern = || {
+                    let resource =
+                        self.resources.intern(&frame.resource, frame.resource_schema_url);
+                    [resource, self.scopes.intern(&frame.scope, frame.scope_schema_url)]
+                };
+                [resource, scope] = match batch.body {
+                    BatchBody::Typed(typed) => self.interner.records(typed, at, intern),
+                    BatchBody::Otlp(_) => intern(),
+                };
             }
             self.resources.add_row(resource, row);
             self.scopes.add_row(scope, row);

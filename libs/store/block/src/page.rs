@@ -7,7 +7,7 @@
 //! row and, field by field, the other values. Reassembling a span gives exactly the bytes that were sent.
 //!
 //! Stored form: raw and packed length of the codes, raw and packed length of the text (varints),
-//! codes (zstd), text (zstd, with the block's common text as its dictionary), plain bytes. In the order
+//! codes and text (zstd, each with a dictionary of the block), plain bytes. In the order
 //! of writing: the number of traces (varint, codes); their IDs (16 bytes each, plain); their starts, as a
 //! column of numbers; the number of rows that each has here and the type of each row (varints, codes); then
 //! every field's [open values](open_values) in the order of fields. A trace larger than a page has pages of
@@ -22,6 +22,7 @@ mod assemble;
 mod attribute;
 mod copy;
 mod decode;
+mod event_times;
 mod fields;
 mod interned;
 mod interner;
@@ -44,7 +45,9 @@ use clew_model::TraceId;
 use clew_model::trace::{ResourceRecord, ScopeRecord};
 use clew_model::wire::put_varint;
 
-pub(crate) use self::all_values::{FieldValueSink, visit_attributes, visit_page_values};
+pub(crate) use self::all_values::{
+    FieldValueSink, visit_attributes, visit_page_values, visit_shared_values,
+};
 pub use self::assemble::AttributeSelection;
 pub(crate) use self::assemble::{FieldValueSource, assemble_span};
 pub use self::attribute::PageAttributeReader;

@@ -258,7 +258,10 @@ impl Block {
         let parts = LoadedIndexParts::new(counts, None);
         parts.supply(IndexPart::Traces, OpenIndexPart(IndexPartContent::Traces(traces)));
         let locator = self.verify_section(SectionKind::Locator, &sections.locator)?;
-        let locator = IndexPartContent::Locator(Arc::new(RareValueLocator::parse(&locator)?));
+        let locator = IndexPartContent::Locator(Arc::new(RareValueLocator::parse(
+            &locator,
+            self.footer.version,
+        )?));
         parts.supply(IndexPart::Locator, OpenIndexPart(locator));
         let supply =
             |part, bytes| self.open_part(part, bytes).map(|opened| parts.supply(part, opened));

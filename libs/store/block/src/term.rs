@@ -160,6 +160,11 @@ pub(crate) fn long_string(text: &[u8]) -> [u8; LONG_STRING_BYTES] {
     bytes
 }
 
+/// The [`hash64`] with seed 0 of the text whose [`long_string`] this is.
+pub(crate) fn long_string_hash(term: &[u8]) -> u64 {
+    term.last_chunk().map_or(0, |hash| u64::from_be_bytes(*hash))
+}
+
 /// Text as a term.
 #[inline]
 pub(crate) fn text_term(text: &[u8]) -> (u8, TermBytes<'_>) {

@@ -1,13 +1,13 @@
-//! A column of a page that is decoded on first use. Most queries need only one or two of the seven.
+//! A column of a page that is decoded on first use. Most queries need only one or two.
 
 use std::sync::OnceLock;
 
 use bytes::Bytes;
 
 use super::SECTION;
-use super::times::{CallTrees, parse_times};
+use super::times::{CallTrees, parse_times, parse_v3_times};
 use crate::encoding::bitpacking::PackedColumn;
-use crate::encoding::codec::SectionReader;
+use crate::encoding::codec::{SectionReader, read_compressed};
 use crate::error::BlockError;
 
 /// The usual size of a decoded start or duration.
@@ -18,6 +18,9 @@ pub(super) enum ColumnEncoding {
     /// Needs no decoding.
     Packed,
     Compressed,
+    /// A compressed stream of varints.
+    Varints,
+    V3Times,
     Times,
     /// Times that refer to the parents and durations of their rows.
     CallTimes,
@@ -44,11 +47,11 @@ impl LazyColumn {
         let mut reader = SectionReader::new(SECTION, rest);
         let (remaining, decoded_bytes) = match encoding {
             ColumnEncoding::Packed => (PackedColumn::parse(rest, rows)?.1.len(), 0),
-            ColumnEncoding::Compressed => {
+            ColumnEncoding::Compressed | ColumnEncoding::Varints => {
                 let (raw_length, _frame) = (reader.varint_u32()?, reader.bytes()?);
                 (reader.remaining(), raw_length as usize)
             }
-            ColumnEncoding::Times | ColumnEncoding::CallTimes => {
+            ColumnEncoding::V3Times | ColumnEncoding::Times | ColumnEncoding::CallTimes => {
                 let (_length, _codes, _bits) =
                     (reader.varint_u32()?, reader.bytes()?, reader.bytes()?);
                 (reader.remaining(), rows as usize * DECODED_TIME_BYTES)
@@ -69,8 +72,10 @@ impl LazyColumn {
     /// As [`LazyColumn::values`], for a column that may need the parents and the durations.
     #[inline]
     pub(super) fn values_with(&self, trees: impl FnOnce() -> [Vec<u64>; 2]) -> &PackedColumn {
-        static EMPTY: PackedColumn = PackedColumn::empty();
-        self.decoded.get_or_init(|| self.decode(trees).ok()).as_ref().unwrap_or(&EMPTY)
+        self.decoded
+            .get_or_init(|| self.decode(trees).ok())
+            .as_ref()
+            .unwrap_or(PackedColumn::empty())
     }
 
     /// Decodes the column now, and releases its stored form.
@@ -81,10 +86,7 @@ impl LazyColumn {
     }
 
     pub(super) fn check(&self) -> Result<(), BlockError> {
-        match self.decoded.get() {
-            Some(None) => Err(BlockError::corrupt(SECTION, "a column cannot be decoded")),
-            Some(Some(_)) | None => Ok(()),
-        }
+        check_decoded(&self.decoded)
     }
 
     pub(super) const fn decoded_bytes(&self) -> usize {
@@ -96,11 +98,26 @@ impl LazyColumn {
         match self.encoding {
             ColumnEncoding::Packed => Ok(PackedColumn::parse(stored, *rows)?.0),
             ColumnEncoding::Compressed => Ok(PackedColumn::parse_compressed(stored, *rows)?.0),
+            ColumnEncoding::Varints => {
+                let (rows, mut reader) = (*rows as usize, SectionReader::new(SECTION, stored));
+                let (raw, mut values) = (read_compressed(&mut reader, 10 * rows)?, vec![0; rows]);
+                SectionReader::new(SECTION, &raw).varints(&mut values)?;
+                Ok(PackedColumn::aligned(values.into_iter()))
+            }
+            ColumnEncoding::V3Times => parse_v3_times(stored, *rows),
             ColumnEncoding::Times => parse_times(stored, *rows, None),
             ColumnEncoding::CallTimes => {
                 let [parents, durations] = &trees();
                 parse_times(stored, *rows, Some(CallTrees { parents, durations }))
             }
         }
+    }
+}
+
+/// Fails if decoding was tried, and found the bytes malformed.
+pub(super) fn check_decoded<T>(decoded: &OnceLock<Option<T>>) -> Result<(), BlockError> {
+    match decoded.get() {
+        Some(None) => Err(BlockError::corrupt(SECTION, "a column cannot be decoded")),
+        Some(Some(_)) | None => Ok(()),
     }
 }

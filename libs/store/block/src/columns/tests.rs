@@ -87,7 +87,7 @@ fn columns_without_ids_of_absent_parents_are_read() {
 
 #[test]
 fn a_malformed_column_is_reported_once_it_is_used() {
-    let (mut writer, mut bytes) = (ColumnsWriter::default(), Vec::new());
+    let (mut writer, mut bytes) = (ColumnsWriter::new(FormatVersion::V3, false), Vec::new());
     writer.push(3, &ORPHAN);
     writer.finish(&mut bytes).unwrap();
     // The ID is followed by the raw length of the starts.

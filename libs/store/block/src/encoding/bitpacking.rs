@@ -11,7 +11,7 @@
 use bytes::Bytes;
 use clew_model::wire::put_varint;
 
-use super::codec::{Compressor, Decompressor, SectionReader, put_bytes};
+use super::codec::{Compressor, Decompressor, SectionReader, put_bytes, to_u32};
 use crate::error::BlockError;
 
 const SECTION: &str = "columns";
@@ -42,14 +42,25 @@ pub(crate) fn put_column(out: &mut Vec<u8>, values: &[u64]) {
 /// Appends a column whose values take whole bytes and have no base, so that zstd finds the sequences
 /// that traces of the same shape repeat.
 pub(crate) fn put_aligned_column(out: &mut Vec<u8>, values: &[u64]) {
-    let highest = values.iter().copied().max().unwrap_or(0);
-    let width = (u64::BITS - highest.leading_zeros()).next_multiple_of(8);
     put_varint(out, values.len() as u64);
-    for _ in values.chunks(BLOCK) {
+    put_aligned_blocks(out, values.iter().copied());
+}
+
+#[inline]
+#[allow(clippy::cast_possible_truncation, reason = "the values have no more bits")]
+fn put_aligned_blocks(out: &mut Vec<u8>, values: impl ExactSizeIterator<Item = u64> + Clone) {
+    let highest = values.clone().fold(0, |all, value| all | value);
+    let width = (u64::BITS - highest.leading_zeros()).next_multiple_of(8);
+    let blocks = values.len().div_ceil(BLOCK);
+    out.reserve_exact(blocks * HEADER_BYTES + values.len() * width as usize / 8);
+    for _ in 0..blocks {
         out.extend_from_slice(&0u64.to_le_bytes());
-        out.push(width.to_le_bytes()[0]);
+        out.push(width as u8);
     }
-    put_bits(out, values.iter().copied(), width);
+    match width {
+        8 => out.extend(values.map(|value| value as u8)),
+        _ => put_bits(out, values, width),
+    }
 }
 
 /// Appends a compressed column.
@@ -121,8 +132,17 @@ pub(crate) struct PackedColumn {
 }
 
 impl PackedColumn {
-    pub(crate) const fn empty() -> PackedColumn {
-        PackedColumn { length: 0, bytes: Bytes::new() }
+    pub(crate) const fn empty() -> &'static PackedColumn {
+        static EMPTY: PackedColumn = PackedColumn { length: 0, bytes: Bytes::new() };
+        &EMPTY
+    }
+
+    /// A column in memory whose values take whole bytes, which is the quickest to make.
+    #[inline]
+    pub(crate) fn aligned(values: impl ExactSizeIterator<Item = u64> + Clone) -> PackedColumn {
+        let (length, mut bytes) = (to_u32(values.len()), Vec::new());
+        put_aligned_blocks(&mut bytes, values);
+        PackedColumn { length, bytes: bytes.into() }
     }
 
     /// Reads a column from the front of `bytes`, and returns it with the bytes after it.

@@ -1,6 +1,7 @@
 //! Reading and writing the small binary structures of a block, with every length checked.
 
 use std::cell::Cell;
+use std::io::Write as _;
 
 use bytes::Bytes;
 use clew_model::byte_reader::{ByteReader, DecodeContext};
@@ -14,6 +15,9 @@ pub(crate) const DECOMPRESSED_BYTES_MAX: usize = 1 << 30;
 
 /// A stored length is trusted for allocations up to this size.
 const TRUSTED_RESERVE_BYTES: usize = 1 << 20;
+
+/// The zstd level of short streams of small numbers.
+const STREAM_LEVEL: i32 = 1;
 
 /// Reads a section, and reports all errors as [`BlockError::Corrupt`].
 pub(crate) type SectionReader<'a> = ByteReader<'a, SectionName>;
@@ -58,15 +62,59 @@ pub(crate) struct Compressor(Option<zstd::bulk::Compressor<'static>>);
 impl Compressor {
     /// Compresses `raw` into one frame.
     pub(crate) fn compress(&mut self, raw: &[u8], level: i32) -> Result<Vec<u8>, BlockError> {
+        let frame = self.context(level).and_then(|context| context.compress(raw));
+        frame.map_err(BlockError::engine("compression"))
+    }
+
+    /// Appends a *compressed stream*: the length of all `parts` (varint), and a frame with them (bytes).
+    pub(crate) fn put_compressed(
+        &mut self,
+        out: &mut Vec<u8>,
+        parts: &[&[u8]],
+    ) -> Result<(), BlockError> {
+        let frame = self.context(STREAM_LEVEL).and_then(|context| compress_parts(context, parts));
+        put_varint(out, parts.iter().map(|part| part.len() as u64).sum());
+        put_bytes(out, &frame.map_err(BlockError::engine("compression"))?);
+        Ok(())
+    }
+
+    fn context(&mut self, level: i32) -> std::io::Result<&mut zstd::bulk::Compressor<'static>> {
         // At its lowest level, zstd stores the bytes as they are, so a fuzzer can change them.
         let level = if cfg!(fuzzing) { *zstd::compression_level_range().start() } else { level };
-        let failed = BlockError::engine("compression");
-        let mut context = match self.0.take() {
-            Some(context) => context,
-            None => zstd::bulk::Compressor::new(level).map_err(&failed)?,
-        };
-        context.set_compression_level(level).map_err(&failed)?;
-        self.0.insert(context).compress(raw).map_err(failed)
+        let mut context = self.0.take().map_or_else(|| zstd::bulk::Compressor::new(level), Ok)?;
+        context.set_compression_level(level)?;
+        Ok(self.0.insert(context))
+    }
+}
+
+/// Compresses `parts` into one frame, each with a Huffman table of its own.
+fn compress_parts(
+    context: &mut zstd::bulk::Compressor<'static>,
+    parts: &[&[u8]],
+) -> std::io::Result<Vec<u8>> {
+    if let [whole] = parts {
+        return context.compress(whole);
+    }
+    let length: usize = parts.iter().map(|part| part.len()).sum();
+    let mut encoder = zstd::Encoder::with_context(Vec::new(), context.context_mut());
+    encoder.set_pledged_src_size(Some(length as u64))?;
+    for (at, part) in parts.iter().enumerate() {
+        if at > 0 {
+            encoder.flush()?;
+        }
+        encoder.write_all(part)?;
+    }
+    encoder.finish()
+}
+
+/// Reads what [`Compressor::put_compressed`] wrote, which has at most `length_max` bytes.
+pub(crate) fn read_compressed(
+    reader: &mut SectionReader<'_>,
+    length_max: usize,
+) -> Result<Bytes, BlockError> {
+    match reader.varint_u32()? as usize {
+        length if length > length_max => Err(reader.corrupt("a stream is too long")),
+        length => Decompressor::default().decompress("stream", reader.bytes()?, length),
     }
 }
 

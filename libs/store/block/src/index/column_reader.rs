@@ -3,12 +3,12 @@
 
 use std::ops::{Range, RangeInclusive};
 
-use crate::columns::lazy::LazyColumn;
 use crate::columns::narrow::{NarrowColumn, entry_or_max};
 use crate::columns::quantized_duration::QuantizedDuration;
 use crate::columns::start_seconds::StartSecondsColumn;
 use crate::columns::step_grid::{NO_STEP, StepGrid};
-use crate::columns::{ColumnChunk, ParentLocation};
+use crate::columns::{CallColumn, ColumnChunk, ParentLocation};
+use crate::encoding::bitpacking::PackedColumn;
 use crate::index::LoadedIndexParts;
 use crate::page::PageDirectory;
 use crate::rowset::row_set::count_below;
@@ -122,7 +122,7 @@ impl<'a> BlockColumns<'a> {
     fn read_values<T>(
         &self,
         rows: &[u32],
-        column: fn(&ColumnChunk) -> &LazyColumn,
+        column: fn(&ColumnChunk) -> &PackedColumn,
         value: impl Fn(u64) -> T,
     ) -> Vec<T> {
         let (mut rows, mut values) = (rows, Vec::with_capacity(rows.len()));
@@ -138,7 +138,7 @@ impl<'a> BlockColumns<'a> {
                 values.extend(page_rows.iter().map(|_| value(0)));
                 continue;
             };
-            let column = column(chunk).values();
+            let column = column(chunk);
             if page_rows.len() == column.len() {
                 column.for_each_block(|block| values.extend(block.iter().map(|each| value(*each))));
             } else if page_rows.len() * UNPACKED_SHARE >= column.len() {
@@ -180,13 +180,13 @@ impl<'a> BlockColumns<'a> {
 
     /// Durations in nanoseconds of ascending rows.
     pub(crate) fn durations(&self, rows: &[u32]) -> Vec<u64> {
-        self.read_values(rows, |chunk| &chunk.durations, |value| value)
+        self.read_values(rows, ColumnChunk::durations, |value| value)
     }
 
     /// Quantized durations of ascending rows.
     pub(crate) fn quantized_durations(&self, rows: &[u32]) -> Vec<QuantizedDuration> {
         if !self.prefers_narrow(rows) {
-            return self.read_values(rows, |chunk| &chunk.durations, QuantizedDuration::from_nanos);
+            return self.read_values(rows, ColumnChunk::durations, QuantizedDuration::from_nanos);
         }
         #[allow(clippy::cast_possible_truncation, reason = "15 bits were stored")]
         narrow_values(self.parts.quantized_durations(), rows, |number| {
@@ -216,7 +216,7 @@ impl<'a> BlockColumns<'a> {
         }
         self.read_values(
             rows,
-            |chunk| &chunk.resources,
+            |chunk| chunk.calls(CallColumn::Resources),
             |value| u32::try_from(value).unwrap_or(u32::MAX),
         )
     }
@@ -235,12 +235,20 @@ impl<'a> BlockColumns<'a> {
 
     /// Kinds of ascending rows.
     pub(crate) fn kinds(&self, rows: &[u32]) -> Vec<u32> {
-        self.read_values(rows, |chunk| &chunk.kinds, |value| u32::try_from(value).unwrap_or(0))
+        self.read_values(
+            rows,
+            |chunk| chunk.calls(CallColumn::Kinds),
+            |value| u32::try_from(value).unwrap_or(0),
+        )
     }
 
     /// Status codes of ascending rows.
     pub(crate) fn statuses(&self, rows: &[u32]) -> Vec<u32> {
-        self.read_values(rows, |chunk| &chunk.statuses, |value| u32::try_from(value).unwrap_or(0))
+        self.read_values(
+            rows,
+            |chunk| chunk.calls(CallColumn::Statuses),
+            |value| u32::try_from(value).unwrap_or(0),
+        )
     }
 
     /// The OTLP sizes of the spans of ascending rows.

@@ -12,6 +12,10 @@
 //! any: seed (8 bytes), binary logarithm of the segment length (1), number of segments less 2
 //! (varint), then the slots, each as many bits as a page number needs plus eight, lowest bit first.
 //!
+//! From format 4 on, four bits of the hash take the place of eight. A hash leaves out the key, so a value
+//! that a trace has under several keys is stored once. And the list only has the upper halves of hashes, each
+//! as its distance from the one before (varint).
+//!
 //! The bytes before the slots are the *header*. A lookup needs it and three slots, which are read
 //! in chunks of 4 KiB if the block has checksums for them.
 
@@ -26,13 +30,12 @@ use clew_model::wire::put_varint;
 pub(crate) use self::write::LocatorWriter;
 use crate::encoding::codec::{SectionReader, to_u32, verify_checksum};
 use crate::error::BlockError;
+use crate::format::footer::FormatVersion;
 
 const SECTION: &str = "locator";
 
 /// The section is read in chunks of this size.
 const CHUNK_BYTES: usize = 4 << 10;
-
-const CHECK_BITS: u32 = 8;
 
 /// A value's hash and the page it lies in.
 pub(crate) type LocatorEntry = (u64, u32);
@@ -43,9 +46,28 @@ pub(crate) trait LocatorChunkSource {
     fn locator_chunk(&self, number: usize) -> Option<&Bytes>;
 }
 
-/// Mixes the hash of a value with that of its key.
-pub(crate) const fn locator_hash(key: u64, value: u64) -> u64 {
-    fmix64(value ^ key.rotate_left(32))
+/// The hash under which a value of a key is stored.
+pub(crate) const fn locator_hash(version: FormatVersion, key: u64, value: u64) -> u64 {
+    match version {
+        FormatVersion::V2 | FormatVersion::V3 => fmix64(value ^ key.rotate_left(32)),
+        FormatVersion::V4 => fmix64(value),
+    }
+}
+
+/// What the list has of a hash.
+const fn listed_hash(version: FormatVersion, hash: u64) -> u64 {
+    match version {
+        FormatVersion::V2 | FormatVersion::V3 => hash,
+        FormatVersion::V4 => hash >> 32,
+    }
+}
+
+/// The number of bits that tell most absent values from stored ones.
+const fn check_bits(version: FormatVersion) -> u32 {
+    match version {
+        FormatVersion::V2 | FormatVersion::V3 => 8,
+        FormatVersion::V4 => 4,
+    }
 }
 
 /// The parameters that map a hash to its slots.
@@ -94,13 +116,14 @@ impl LocatorLayout {
     }
 }
 
-/// The required XOR of a value's three slots: the page, followed by eight bits of the hash.
-const fn slot_target(hash: u64, page: u32) -> u64 {
-    (page as u64) << CHECK_BITS | (hash >> 37) & 0xff
+/// The required XOR of a value's three slots: the page, followed by some bits of the hash.
+const fn slot_target(version: FormatVersion, hash: u64, page: u32) -> u64 {
+    let bits = check_bits(version);
+    (page as u64) << bits | (hash >> 37) & ((1 << bits) - 1)
 }
 
-const fn slot_bits(pages: u32) -> u32 {
-    CHECK_BITS + (u32::BITS - pages.leading_zeros())
+const fn slot_bits(version: FormatVersion, pages: u32) -> u32 {
+    check_bits(version) + (u32::BITS - pages.leading_zeros())
 }
 
 /// The layout of the section: the length of its header, and the CRC-32C of each chunk.
@@ -114,9 +137,13 @@ pub(crate) struct LocatorChunks {
 impl LocatorChunks {
     /// Appends the directory of a section: the length of its header (varint), then the checksums (4
     /// bytes each).
-    pub(crate) fn encode_directory(out: &mut Vec<u8>, section: &[u8]) -> Result<(), BlockError> {
+    pub(crate) fn encode_directory(
+        out: &mut Vec<u8>,
+        section: &[u8],
+        version: FormatVersion,
+    ) -> Result<(), BlockError> {
         let mut reader = SectionReader::new(SECTION, section);
-        LocatorHeader::read(&mut reader)?;
+        LocatorHeader::read(&mut reader, version)?;
         put_varint(out, (section.len() - reader.remaining()) as u64);
         for chunk in section.chunks(CHUNK_BYTES) {
             out.extend_from_slice(&crc32c::crc32c(chunk).to_le_bytes());
@@ -172,17 +199,25 @@ impl LocatorChunks {
 /// The part of the section before the slots.
 #[derive(Debug, Clone)]
 struct LocatorHeader {
+    version: FormatVersion,
     listed: Vec<LocatorEntry>,
     pages: u32,
     layout: Option<LocatorLayout>,
 }
 
 impl LocatorHeader {
-    fn read(reader: &mut SectionReader<'_>) -> Result<LocatorHeader, BlockError> {
-        let count = reader.count(9)?;
-        let mut listed = Vec::with_capacity(count);
+    fn read(
+        reader: &mut SectionReader<'_>,
+        version: FormatVersion,
+    ) -> Result<LocatorHeader, BlockError> {
+        let count = reader.count(2)?;
+        let (mut listed, mut hash) = (Vec::with_capacity(count), 0u64);
         for _ in 0..count {
-            listed.push((reader.u64()?, reader.varint_u32()?));
+            hash = match version >= FormatVersion::V4 {
+                true => hash.saturating_add(reader.short_varint()?),
+                false => reader.u64()?,
+            };
+            listed.push((hash, reader.varint_u32()?));
         }
         if !listed.is_sorted() {
             return Err(reader.corrupt("its values are not sorted"));
@@ -197,13 +232,14 @@ impl LocatorHeader {
             }
             layout = Some(LocatorLayout { seed, segment_bits, segments });
         }
-        Ok(LocatorHeader { listed, pages, layout })
+        Ok(LocatorHeader { version, listed, pages, layout })
     }
 
     /// How many bytes the slots take.
     fn slots_length(&self) -> usize {
-        let bits =
-            |layout: &LocatorLayout| layout.slot_count() as u64 * u64::from(slot_bits(self.pages));
+        let bits = |layout: &LocatorLayout| {
+            layout.slot_count() as u64 * u64::from(slot_bits(self.version, self.pages))
+        };
         let length = |layout| usize::try_from(bits(layout) / 8 + 1).unwrap_or(usize::MAX);
         self.layout.as_ref().map_or(0, length)
     }
@@ -226,9 +262,12 @@ pub(crate) struct RareValueLocator {
 
 impl RareValueLocator {
     /// Reads the section.
-    pub(crate) fn parse(bytes: &Bytes) -> Result<RareValueLocator, BlockError> {
+    pub(crate) fn parse(
+        bytes: &Bytes,
+        version: FormatVersion,
+    ) -> Result<RareValueLocator, BlockError> {
         let mut reader = SectionReader::new(SECTION, bytes);
-        let header = LocatorHeader::read(&mut reader)?;
+        let header = LocatorHeader::read(&mut reader, version)?;
         let at = bytes.len() - reader.remaining();
         let slots = reader.take(header.slots_length())?.len();
         reader.finish()?;
@@ -239,10 +278,11 @@ impl RareValueLocator {
     pub(crate) fn open_header(
         chunks: &LocatorChunks,
         bytes: &[u8],
+        version: FormatVersion,
     ) -> Result<RareValueLocator, BlockError> {
         chunks.verify(0, bytes)?;
         let mut reader = SectionReader::new(SECTION, bytes);
-        let header = LocatorHeader::read(&mut reader)?;
+        let header = LocatorHeader::read(&mut reader, version)?;
         let at = bytes.len() - reader.remaining();
         if at.saturating_add(header.slots_length()) != chunks.length {
             return Err(reader.corrupt("its length is different than stated"));
@@ -250,20 +290,28 @@ impl RareValueLocator {
         Ok(RareValueLocator { header, slots: LocatorSlots::Lazy(at) })
     }
 
-    /// The pages that may contain a value. Usually empty if the value is absent.
-    pub(crate) fn candidate_pages(&self, hash: u64, parts: &impl LocatorChunkSource) -> Vec<u32> {
-        let LocatorHeader { listed, pages: all, layout } = &self.header;
-        let from = listed.partition_point(|(listed, _)| *listed < hash);
-        let listed = listed[from..].iter().take_while(|(listed, _)| *listed == hash);
+    /// The pages that may contain a value, given its hash and that of its key. Usually empty if the value is
+    /// absent.
+    pub(crate) fn candidate_pages(
+        &self,
+        key: u64,
+        value: u64,
+        parts: &impl LocatorChunkSource,
+    ) -> Vec<u32> {
+        let LocatorHeader { version, listed, pages: all, layout } = &self.header;
+        let hash = locator_hash(*version, key, value);
+        let short = listed_hash(*version, hash);
+        let from = listed.partition_point(|(listed, _)| *listed < short);
+        let listed = listed[from..].iter().take_while(|(listed, _)| *listed == short);
         let mut pages: Vec<u32> = listed.map(|(_, page)| *page).collect();
         if let Some(layout) = layout {
             let mixed = fmix64(hash.wrapping_add(layout.seed));
-            let bits = slot_bits(*all);
+            let bits = slot_bits(*version, *all);
             // Read all three slots, so that all missing chunks are requested in one pass.
             let slots = layout.slots(mixed).map(|slot| self.slot_at(slot, bits, parts));
             let sum = slots.into_iter().fold(0, |sum, slot| sum ^ slot);
-            let page = to_u32(usize::try_from(sum >> CHECK_BITS).unwrap_or(usize::MAX));
-            if page < *all && slot_target(mixed, page) == sum {
+            let page = to_u32(usize::try_from(sum >> check_bits(*version)).unwrap_or(usize::MAX));
+            if page < *all && slot_target(*version, mixed, page) == sum && !pages.contains(&page) {
                 pages.push(page);
             }
         }
@@ -315,22 +363,22 @@ mod tests {
     };
 
     /// The result of a lazily loaded locator, and the number of chunks read after its header.
-    fn lookup_lazily(section: &Bytes, hash: u64) -> (Vec<u32>, usize) {
+    fn lookup_lazily(section: &Bytes, version: FormatVersion, hash: u64) -> (Vec<u32>, usize) {
         let mut directory = Vec::new();
-        LocatorChunks::encode_directory(&mut directory, section).unwrap();
+        LocatorChunks::encode_directory(&mut directory, section, version).unwrap();
         let mut reader = SectionReader::new(SECTION, &directory);
         let chunks = LocatorChunks::read(&mut reader, section.len() as u64).unwrap();
         let at = |at: u64| usize::try_from(at).unwrap();
         let slice = |range: Range<u64>| section.slice(at(range.start)..at(range.end));
         let locator =
-            RareValueLocator::open_header(&chunks, &slice(chunks.header_range())).unwrap();
+            RareValueLocator::open_header(&chunks, &slice(chunks.header_range()), version).unwrap();
         let parts = LoadedIndexParts::new(
             IndexPartCounts { slots: chunks.len(), ..IndexPartCounts::default() },
             None,
         );
         let mut read = 0;
         loop {
-            let pages = locator.candidate_pages(hash, &parts);
+            let pages = locator.candidate_pages(0, hash, &parts);
             let missing = parts.take_missing_parts();
             if missing.is_empty() {
                 return (pages, read);
@@ -346,14 +394,18 @@ mod tests {
         }
     }
 
-    fn assert_all_located(values: &[LocatorEntry], pages: u32) -> RareValueLocator {
-        let mut writer = LocatorWriter::new();
-        values.iter().for_each(|entry| writer.add(*entry));
+    fn assert_all_located(
+        values: &[LocatorEntry],
+        pages: u32,
+        version: FormatVersion,
+    ) -> RareValueLocator {
+        let mut writer = LocatorWriter::new(version);
+        values.iter().for_each(|(value, page)| writer.add(0, *value, *page));
         let section = Bytes::from(writer.finish(pages));
-        let locator = RareValueLocator::parse(&section).unwrap();
+        let locator = RareValueLocator::parse(&section, version).unwrap();
         for (hash, _) in values.iter().step_by(values.len() / 50 + 1) {
-            let (found, read) = lookup_lazily(&section, *hash);
-            assert_eq!(found, locator.candidate_pages(*hash, &LoadedIndexParts::default()));
+            let (found, read) = lookup_lazily(&section, version, *hash);
+            assert_eq!(found, locator.candidate_pages(0, *hash, &LoadedIndexParts::default()));
             assert!(read <= 6, "{read}");
         }
         let mut expected: BTreeMap<u64, BTreeSet<u32>> = BTreeMap::new();
@@ -361,35 +413,42 @@ mod tests {
             expected.entry(*hash).or_default().insert(*page);
         }
         for (hash, pages) in expected {
-            let found: BTreeSet<u32> =
-                locator.candidate_pages(hash, &LoadedIndexParts::default()).into_iter().collect();
+            let found: BTreeSet<u32> = locator
+                .candidate_pages(0, hash, &LoadedIndexParts::default())
+                .into_iter()
+                .collect();
             assert!(found.is_superset(&pages), "{hash}");
             assert!(found.len() <= pages.len() + 1);
         }
         locator
     }
 
+    fn any_version() -> impl Strategy<Value = FormatVersion> {
+        prop::sample::select(vec![FormatVersion::V3, FormatVersion::V4])
+    }
+
     proptest! {
         #[test]
         fn every_value_is_located(
             values in proptest::collection::vec((0u64..500, 0u32..9), 0..300),
+            version in any_version(),
         ) {
             let values: Vec<LocatorEntry> =
                 values.into_iter().map(|(hash, page)| (fmix64(hash), page)).collect();
-            assert_all_located(&values, 9);
+            assert_all_located(&values, 9, version);
         }
 
         #[test]
-        fn any_bytes_are_a_locator_or_an_error(bytes: Vec<u8>, hash: u64) {
-            if let Ok(locator) = RareValueLocator::parse(&Bytes::from(bytes)) {
-                let _ = locator.candidate_pages(hash, &LoadedIndexParts::default());
+        fn any_bytes_are_a_locator_or_an_error(bytes in any::<Vec<u8>>(), hash in any::<u64>(), version in any_version()) {
+            if let Ok(locator) = RareValueLocator::parse(&Bytes::from(bytes), version) {
+                let _ = locator.candidate_pages(0, hash, &LoadedIndexParts::default());
             }
         }
 
         #[test]
         fn any_directory_and_head_are_read_or_an_error(
             section in proptest::collection::vec(any::<u8>(), 0..9_000), header in 0u64..10_000,
-            length in 0u64..20_000, hash: u64,
+            length in 0u64..20_000, hash: u64, version in any_version(),
         ) {
             let mut directory = Vec::new();
             put_varint(&mut directory, header);
@@ -402,12 +461,12 @@ mod tests {
                 let range = chunks.header_range();
                 prop_assert!(range.end <= length);
                 let end = usize::try_from(range.end).unwrap().min(section.len());
-                if let Ok(locator) = RareValueLocator::open_header(&chunks, &section[..end]) {
+                if let Ok(locator) = RareValueLocator::open_header(&chunks, &section[..end], version) {
                     let parts = LoadedIndexParts::new(
                         IndexPartCounts { slots: chunks.len(), ..IndexPartCounts::default() },
                         None,
                     );
-                    let _ = locator.candidate_pages(hash, &parts);
+                    let _ = locator.candidate_pages(0, hash, &parts);
                 }
             }
         }
@@ -417,18 +476,22 @@ mod tests {
     fn false_positives_are_rare_and_a_value_takes_few_bits() {
         let values: Vec<LocatorEntry> =
             (0..200_000u32).map(|at| (fmix64(u64::from(at)), at / 700)).collect();
-        let locator = assert_all_located(&values, 286);
-        let absent_values = (1_000_000..1_100_000u64).filter(|at| {
-            !locator.candidate_pages(fmix64(*at), &LoadedIndexParts::default()).is_empty()
-        });
-        let located = absent_values.count();
-        assert!(located < 600, "{located} of 100,000");
-        assert!(locator.memory_bytes() < 200_000 * 20 / 8, "{}", locator.memory_bytes());
+        for (version, located_max, bits_max) in
+            [(FormatVersion::V3, 600, 20), (FormatVersion::V4, 4_000, 16)]
+        {
+            let locator = assert_all_located(&values, 286, version);
+            let absent_values = (1_000_000..1_100_000u64).filter(|at| {
+                !locator.candidate_pages(0, fmix64(*at), &LoadedIndexParts::default()).is_empty()
+            });
+            let located = absent_values.count();
+            assert!(located < located_max, "{located} of 100,000");
+            assert!(locator.memory_bytes() < 200_000 * bits_max / 8, "{}", locator.memory_bytes());
+        }
     }
 
     #[test]
     fn equal_hashes_on_several_pages_are_listed() {
-        let locator = assert_all_located(&[(7, 1), (7, 3), (7, 3), (9, 2)], 4);
-        assert_eq!(&locator.candidate_pages(7, &LoadedIndexParts::default())[..2], [1, 3]);
+        let locator = assert_all_located(&[(7, 1), (7, 3), (7, 3), (9, 2)], 4, FormatVersion::V4);
+        assert_eq!(&locator.candidate_pages(0, 7, &LoadedIndexParts::default())[..2], [1, 3]);
     }
 }

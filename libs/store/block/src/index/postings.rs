@@ -194,6 +194,25 @@ impl Postings {
         self.read_list(byte_range, count, rows, parts, |list| list.add_to(into))
     }
 
+    /// As [`Postings::add`], for a list that names no types, so that these are not requested in advance.
+    pub(crate) fn add_untyped(
+        &self,
+        byte_range: &Range<usize>,
+        count: u32,
+        rows: u32,
+        into: &mut RowSet,
+        parts: &LoadedIndexParts,
+    ) -> Result<(), BlockError> {
+        let is_missing = |number: usize| {
+            matches!(self.frames[number].source, PostingsFrameSource::Lazy(_))
+                && parts.frame(number).is_none()
+        };
+        match self.frame_of(byte_range).is_some_and(is_missing) {
+            true => Ok(()),
+            false => self.add(byte_range, count, rows, into, parts),
+        }
+    }
+
     /// The number of the frame with a list.
     fn frame_of(&self, byte_range: &Range<usize>) -> Option<usize> {
         self.frames.partition_point(|frame| frame.start <= byte_range.start).checked_sub(1)

@@ -16,6 +16,7 @@ use super::keys::BlockKeys;
 use super::postings::Postings;
 use super::{IndexPart, LoadedIndexParts, OpenIndexPart};
 use crate::columns::ParentLocation;
+use crate::encoding::hash::hash64;
 use crate::error::BlockError;
 use crate::format::services::ServiceDictionary;
 use crate::format::trace_table::TraceTable;
@@ -149,7 +150,7 @@ impl BlockSearcher {
         };
         match self.key(KeyScope::Span, name.as_bytes()) {
             Some(key) if !key.repeated && text.len() <= STRING_BYTES_MAX => {
-                let pages = self.pages_of_text(key.handle, text.as_bytes());
+                let pages = self.pages_of_text(key.handle, hash64(0, text.as_bytes()));
                 pages.into_iter().map(|page| page as usize).collect()
             }
             _ => Vec::new(),
@@ -296,7 +297,11 @@ impl IndexSource for BlockSearcher {
     }
 
     fn add_rare_text(&self, key: u32, text: &[u8], rows: &mut RowSet) -> Result<bool, BlockError> {
-        let pages = self.pages_of_text(key, text);
+        self.add_rare_hash(key, hash64(0, text), rows)
+    }
+
+    fn add_rare_hash(&self, key: u32, hash: u64, rows: &mut RowSet) -> Result<bool, BlockError> {
+        let pages = self.pages_of_text(key, hash);
         if pages.is_empty() {
             return Ok(true);
         }

@@ -2,10 +2,8 @@
 
 use std::ops::{Bound, Range};
 
-use super::locator::locator_hash;
 use super::{BlockSearcher, PREFIX_BYTES};
 use crate::encoding::bitpacking::PackedColumn;
-use crate::encoding::hash::hash64;
 use crate::error::BlockError;
 use crate::lookup::probe::{ProbeValues, TermProbe};
 use crate::lookup::source::{KeyInfo, PostingsAddress, TermRef, TermSource, TermVisitor};
@@ -39,14 +37,13 @@ impl BlockSearcher {
         self.postings.read_list(address, count, self.rows, &self.parts, |list| list.visit(visit))
     }
 
-    /// The pages that may contain a rare string for a key.
-    pub(super) fn pages_of_text(&self, key: u32, text: &[u8]) -> Vec<u32> {
+    /// The pages that may contain a rare string for a key, given the hash of the string.
+    pub(super) fn pages_of_text(&self, key: u32, hash: u64) -> Vec<u32> {
         match self.keys.get(key) {
             Some(key) if key.rare_texts.is_some() => {
-                let hash = locator_hash(key.hash(), hash64(0, text));
                 let locator = self.parts.locator();
                 locator
-                    .map(|locator| locator.candidate_pages(hash, &*self.parts))
+                    .map(|locator| locator.candidate_pages(key.hash(), hash, &*self.parts))
                     .unwrap_or_default()
             }
             _ => Vec::new(),
@@ -119,7 +116,13 @@ impl TermSource for BlockSearcher {
     fn rare_text_rows(&self, key: u32) -> Result<RowSet, BlockError> {
         let mut rows = RowSet::new();
         if let Some(rare) = self.keys.get(key).and_then(|key| key.rare_texts.as_ref()) {
-            self.add_postings(&rare.range, rare.count, &mut rows)?;
+            self.postings.add_untyped(
+                &rare.range,
+                rare.count,
+                self.rows,
+                &mut rows,
+                &self.parts,
+            )?;
         }
         Ok(rows)
     }

@@ -8,7 +8,7 @@ use super::PREFIX_BYTES;
 use super::dictionary::{DictionaryWriter, PostingsRange};
 use super::keys::{BlockKey, RareValueSummary};
 use super::links::put_links;
-use super::locator::{LocatorChunks, LocatorWriter, locator_hash};
+use super::locator::{LocatorChunks, LocatorWriter};
 use super::postings::{ListOwner, PostingsWriter};
 use crate::encoding::bitpacking::put_column;
 use crate::encoding::codec::{put_bytes, to_u32};
@@ -19,7 +19,7 @@ use crate::format::page_entry::PageEntry;
 use crate::format::records::{InternedRecord, RecordInterner};
 use crate::lookup::stored_terms::StoredTerms;
 use crate::term::store::{KeyEntry, RareValues, TermStore};
-use crate::term::{KeyScope, NESTED_TEXT, SEVERAL_EVENTS, code, intrinsic};
+use crate::term::{KeyScope, NESTED_TEXT, SEVERAL_EVENTS, code, intrinsic, long_string_hash};
 use crate::text::{TextIndexWriter, TextSections};
 
 /// Keys with more terms than this get a posting list of their own.
@@ -98,7 +98,7 @@ pub(crate) fn write_index(
     has_nesting: bool,
 ) -> Result<IndexSections, BlockError> {
     let version = if row_types.is_some() { FormatVersion::V4 } else { FormatVersion::V3 };
-    let mut writer = IndexWriter::new(pages, row_types, text)?;
+    let mut writer = IndexWriter::new(version, pages, row_types, text)?;
     for (ordinal, name) in (0..).zip(intrinsic::NAMES) {
         writer.begin_key(KeyScope::Intrinsic, name);
         match ordinal {
@@ -148,6 +148,7 @@ pub(crate) fn write_index(
 }
 
 struct IndexWriter {
+    version: FormatVersion,
     dictionary: DictionaryWriter,
     postings: PostingsWriter,
     keys: Vec<BlockKey>,
@@ -169,6 +170,7 @@ struct IndexWriter {
 
 impl IndexWriter {
     fn new(
+        version: FormatVersion,
         pages: &[PageEntry],
         row_types: Option<Vec<u32>>,
         text: Option<TextIndexWriter>,
@@ -179,11 +181,12 @@ impl IndexWriter {
         }
         let rows = to_u32(row_pages.len());
         Ok(IndexWriter {
+            version,
             text,
             key_hash: 0,
             row_pages,
             pages: to_u32(pages.len()),
-            locator: LocatorWriter::new(),
+            locator: LocatorWriter::new(version),
             numbers: Vec::new(),
             dictionary: DictionaryWriter::new(),
             postings: PostingsWriter::new(rows, row_types.as_deref()),
@@ -225,6 +228,7 @@ impl IndexWriter {
         };
         let many = terms.len() > COMMON_TERMS_MAX;
         let rare_texts = many || has_rare(|key| &key.rare_texts);
+        let rare_long_texts = rare_texts && self.version >= FormatVersion::V4;
         let rare_ints = many || has_rare(|key| &key.rare_ints);
         let rare_floats = many || has_rare(|key| &key.rare_floats);
         let unite =
@@ -259,6 +263,11 @@ impl IndexWriter {
                     }
                     rare.append(&mut rows);
                 }
+                // Its template is among the stored ones.
+                Some(page) if rare_long_texts && first.code == code::LONG_STRING => {
+                    self.add_to_locator(long_string_hash(first.value), page);
+                    rare.append(&mut rows);
+                }
                 _ => self.put_term(first.code, first.value, &mut rows)?,
             }
             self.rows = rows;
@@ -289,7 +298,7 @@ impl IndexWriter {
             }
         }
         if !rows.is_empty() {
-            let (count, range) = self.postings.put(ListOwner::Key, &mut rows)?;
+            let (count, range) = self.postings.put(ListOwner::RareTexts, &mut rows)?;
             self.update_key(|key| key.rare_texts = Some(RareValueSummary { count, range }));
         }
         Ok(())
@@ -370,7 +379,7 @@ impl IndexWriter {
     }
 
     fn add_to_locator(&mut self, value: u64, page: u32) {
-        self.locator.add((locator_hash(self.key_hash, value), page));
+        self.locator.add(self.key_hash, value, page);
     }
 
     fn put_key_rows(&mut self) -> Result<(), BlockError> {
@@ -416,7 +425,7 @@ impl IndexWriter {
         let locator = self.locator.finish(self.pages);
         let mut directory = Vec::new();
         put_bytes(&mut directory, &frames);
-        LocatorChunks::encode_directory(&mut directory, &locator)?;
+        LocatorChunks::encode_directory(&mut directory, &locator, self.version)?;
         Ok(IndexSections {
             dictionary,
             postings,

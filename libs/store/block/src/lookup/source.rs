@@ -131,6 +131,12 @@ pub(crate) trait IndexSource: TermSource {
     /// result is exact.
     fn add_rare_text(&self, key: u32, text: &[u8], rows: &mut RowSet) -> Result<bool, BlockError>;
 
+    /// As [`IndexSource::add_rare_text`] for a long string, of which a probe only has the hash. In a span
+    /// table, all of them have terms.
+    fn add_rare_hash(&self, _key: u32, _hash: u64, _rows: &mut RowSet) -> Result<bool, BlockError> {
+        Ok(true)
+    }
+
     /// The rows whose rare or long texts may match. `None` if any of them may.
     fn lookup_texts(
         &self,

@@ -125,7 +125,10 @@ impl<'a> SpanBatch<'a> {
         is_removed: impl FnMut(u128) -> bool,
     ) -> usize {
         let (body, seed) = (self.body, table_hash(seed, tenant.as_bytes()));
-        let frames = Vec::from_iter(self.frames.iter().map(|frame| {
+        let frames = Vec::from_iter(self.frames.iter().enumerate().map(|(at, frame)| {
+            if let BatchBody::Typed(batch) = body {
+                return batch.envelope_hash(at, seed);
+            }
             let urls = [frame.resource_schema_url, frame.scope_schema_url].map(str::as_bytes);
             [&*frame.resource, &*frame.scope].into_iter().chain(urls).fold(seed, table_hash)
         }));

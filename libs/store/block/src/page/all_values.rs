@@ -5,9 +5,9 @@ use clew_model::otlp::{AnyValueView, KeyValueView, LinkView, SpanView};
 use clew_model::wire::{ProtobufReader, WireError, WireValue};
 use clew_traceql::plan::AttributeScope;
 
-use super::fields::PageFields;
+use super::fields::{FieldSelection, PageFields};
 use super::read_values::FieldValues;
-use super::shapes::{FieldEncoding, ShapeField};
+use super::shapes::{ColumnType, FieldEncoding, ShapeField};
 use super::{BlockRecords, SpanPage};
 use crate::error::BlockError;
 use crate::format::page_entry::PageEntry;
@@ -25,7 +25,31 @@ pub(crate) trait FieldValueSink {
     fn add_value(&mut self, value: &AnyValueView<'_>);
 }
 
-/// Values that cannot be parsed are left out, because no query matches them.
+/// Visits the values in the value dictionary of a block.
+pub(crate) fn visit_shared_values(
+    records: &BlockRecords,
+    sink: &mut impl FieldValueSink,
+) -> Result<(), BlockError> {
+    let dictionary = records.values.open()?;
+    for (at, field) in records.shapes.fields().iter().enumerate() {
+        let Some(values) = dictionary.field(at).filter(|values| values.len() > 0) else { continue };
+        if !begin_field(field, sink) {
+            continue;
+        }
+        for value in (0..values.len()).filter_map(|at| values.get(at)) {
+            match (field.encoding.column_type(), value.try_into()) {
+                (ColumnType::Ints, Ok(bytes)) => {
+                    visit_number(field, i64::from_le_bytes(bytes), sink)
+                }
+                _ => visit_string(field, value, sink),
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Visits at least those values of a page that are not [shared](visit_shared_values). Values that cannot be
+/// parsed are left out, because no query matches them.
 pub(crate) fn visit_page_values(
     packed: &[u8],
     columns: &Bytes,
@@ -33,7 +57,7 @@ pub(crate) fn visit_page_values(
     records: &BlockRecords,
     sink: &mut impl FieldValueSink,
 ) -> Result<(), BlockError> {
-    let page = PageFields::read(packed, entry, records, None)?;
+    let page = PageFields::read(packed, entry, records, FieldSelection::OwnValues)?;
     let counts = page.shapes.values_before(page.shapes.len(), &records.shapes);
     let mut needs_spans = false;
     for ((field, values), count) in records.shapes.fields().iter().zip(&page.columns).zip(counts) {
@@ -41,7 +65,7 @@ pub(crate) fn visit_page_values(
             FieldValues::Bytes(values) if field.encoding == FieldEncoding::Raw => {
                 values.visit_distinct(|raw| needs_spans |= visit_links(raw, sink) != Ok(true));
             }
-            _ if count > 0 => visit_column(field, values, count, sink),
+            _ if count > 0 && begin_field(field, sink) => visit_column(field, values, count, sink),
             _ => {}
         }
     }
@@ -54,45 +78,58 @@ pub(crate) fn visit_page_values(
     Ok(())
 }
 
-fn visit_column(
-    field: &ShapeField,
-    values: &FieldValues,
-    count: usize,
-    sink: &mut impl FieldValueSink,
-) {
+/// Names a field to the sink, and returns true, if queries can test it.
+fn begin_field(field: &ShapeField, sink: &mut impl FieldValueSink) -> bool {
     let scope = if field.in_event { AttributeScope::Event } else { AttributeScope::Span };
     match (field.encoding, str::from_utf8(&field.name)) {
         (FieldEncoding::Name, _) => sink.begin_field(None, NAME),
         (FieldEncoding::StatusMessage, _) => sink.begin_field(None, STATUS_MESSAGE),
         (FieldEncoding::EventName, _) => sink.begin_field(None, EVENT_NAME),
         (encoding, Ok(name)) if encoding.is_attribute() => sink.begin_field(Some(scope), name),
-        _ => return,
+        _ => return false,
     }
+    true
+}
+
+fn visit_column(
+    field: &ShapeField,
+    values: &FieldValues,
+    count: usize,
+    sink: &mut impl FieldValueSink,
+) {
     match values {
-        FieldValues::Empty => {
+        FieldValues::Empty if field.encoding.column_type() == ColumnType::Empty => {
             sink.add_value(&AnyValueView::Bool(field.encoding == FieldEncoding::True));
         }
-        FieldValues::Bytes(values) => values.visit_distinct(|bytes| {
-            let value = match field.encoding {
-                FieldEncoding::Other => AnyValueView::parse(bytes).ok(),
-                _ => str::from_utf8(bytes).ok().map(AnyValueView::String),
-            };
-            value.iter().for_each(|value| sink.add_value(value));
-        }),
+        FieldValues::Empty => {}
+        FieldValues::Bytes(values) => values.visit_distinct(|it| visit_string(field, it, sink)),
         FieldValues::Ints(numbers) => {
             let distinct = numbers.distinct_count();
             let get =
                 |at| if distinct.is_some() { numbers.distinct_at(at) } else { numbers.get(at) };
-            for number in (0..distinct.unwrap_or(count)).filter_map(get) {
-                sink.add_value(&match field.encoding {
-                    FieldEncoding::Double => {
-                        AnyValueView::Double(f64::from_bits(number.cast_unsigned()))
-                    }
-                    _ => AnyValueView::Int(number),
-                });
+            let mut before = None;
+            for number in (0..distinct.unwrap_or(count)).map_while(get) {
+                if before.replace(number) != Some(number) {
+                    visit_number(field, number, sink);
+                }
             }
         }
     }
+}
+
+fn visit_string(field: &ShapeField, bytes: &[u8], sink: &mut impl FieldValueSink) {
+    let value = match field.encoding {
+        FieldEncoding::Other => AnyValueView::parse(bytes).ok(),
+        _ => str::from_utf8(bytes).ok().map(AnyValueView::String),
+    };
+    value.iter().for_each(|value| sink.add_value(value));
+}
+
+fn visit_number(field: &ShapeField, number: i64, sink: &mut impl FieldValueSink) {
+    sink.add_value(&match field.encoding {
+        FieldEncoding::Double => AnyValueView::Double(f64::from_bits(number.cast_unsigned())),
+        _ => AnyValueView::Int(number),
+    });
 }
 
 /// Visits the links in raw bytes. Returns whether they have no other values, which only the assembled

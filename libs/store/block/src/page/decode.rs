@@ -10,7 +10,8 @@ use clew_model::otlp::{AnyValueView, KeyValueView};
 use clew_model::trace::{SpanRecord, Trace};
 
 use super::assemble::{AttributeSelection, PageTraceRows, missing_value_error};
-use super::fields::PageFields;
+use super::event_times::EventClock;
+use super::fields::{FieldSelection, PageFields};
 use super::read_values::{FieldValues, IntColumnReader, StringColumnReader};
 use super::row_shapes::RowShapes;
 use super::shapes::{FieldEncoding, SpanShapes};
@@ -18,6 +19,7 @@ use super::{BlockRecords, PAGE};
 use crate::columns::ColumnChunk;
 use crate::encoding::codec::to_u32;
 use crate::error::BlockError;
+use crate::format::footer::FormatVersion;
 use crate::format::page_entry::PageEntry;
 use crate::index::{IndexPartContent, OpenIndexPart};
 use crate::rowset::row_set::RowSet;
@@ -59,15 +61,26 @@ impl SpanPage {
         entry: &PageEntry,
         records: &BlockRecords,
     ) -> Result<SpanPage, BlockError> {
-        let PageFields { traces, shapes, scopes, columns: fields, stream_bytes } =
-            PageFields::read(packed, entry, records, None)?;
+        let PageFields { traces, shapes, scopes, columns: mut fields, stream_bytes } =
+            PageFields::read(packed, entry, records, FieldSelection::All)?;
+        let chunk = ColumnChunk::parse(columns, entry)?;
+        if entry.version >= FormatVersion::V4
+            && let Some(field) = records.shapes.event_time_field()
+            && let FieldValues::Ints(stored) = &mut fields[field as usize]
+        {
+            let (mut clock, mut times) = (EventClock::default(), Vec::new());
+            shapes.visit_positions(field, &records.shapes, |row, position| {
+                let both = chunk.durations().get(row).zip(stored.get(position as usize));
+                times.extend(both.map(|(duration, stored)| clock.decode(row, duration, stored)));
+            });
+            *stored = IntColumnReader::All(times);
+        }
         let column_bytes = |values: &FieldValues| match values {
             FieldValues::Empty => 0,
             FieldValues::Bytes(strings) => strings.memory_bytes(),
             FieldValues::Ints(values) => values.memory_bytes(),
         };
         let field_bytes: usize = fields.iter().map(column_bytes).sum();
-        let chunk = ColumnChunk::parse(columns, entry)?;
         Ok(SpanPage {
             first_row: entry.first_row,
             traces,

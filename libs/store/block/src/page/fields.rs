@@ -6,7 +6,7 @@ use clew_model::TraceId;
 use super::assemble::{PageTraceRows, missing_value_error};
 use super::read_values::{FieldValues, IntColumnReader, StreamReaders, StringColumnReader};
 use super::row_shapes::RowShapes;
-use super::shapes::ColumnType;
+use super::shapes::{ColumnType, FieldEncoding};
 use super::typed_columns::TypedRows;
 use super::{BlockRecords, PAGE};
 use crate::encoding::codec::{Decompressor, SectionReader, verify_checksum};
@@ -25,14 +25,25 @@ pub(super) struct PageFields {
     pub(super) stream_bytes: usize,
 }
 
+/// Which values of a page are read.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum FieldSelection<'a> {
+    All,
+    /// The fields with these ordinals.
+    Fields(&'a [u32]),
+    /// From format 4 on, only those that are not in the value dictionary, and then without their rows. Raw
+    /// fields are read in full.
+    OwnValues,
+}
+
 impl PageFields {
-    /// Verifies a page, and reads the fields that are `wanted`, or all. The streams have no offsets, so a
+    /// Verifies a page, and reads some of its values. The streams have no offsets, so a
     /// field can only be found by passing those before it.
     pub(super) fn read(
         packed: &[u8],
         entry: &PageEntry,
         records: &BlockRecords,
-        wanted: Option<&[u32]>,
+        selection: FieldSelection<'_>,
     ) -> Result<PageFields, BlockError> {
         records.require_resources()?;
         verify_checksum(PAGE, packed, entry.crc32c)?;
@@ -40,15 +51,25 @@ impl PageFields {
         let codes = read_stream_lengths(&mut reader)?;
         let text = read_stream_lengths(&mut reader)?;
         let mut zstd = Decompressor::default();
-        let codes = zstd.decompress(PAGE, reader.take(codes.1)?, codes.0)?;
-        let common_text = &records.values.open()?.common_text;
-        let text = zstd.decompress_with(common_text, PAGE, reader.take(text.1)?, text.0)?;
+        let common = records.values.open()?;
+        let codes = zstd.decompress_with(&common.codes, PAGE, reader.take(codes.1)?, codes.0)?;
+        let text = zstd.decompress_with(&common.text, PAGE, reader.take(text.1)?, text.0)?;
         let plain = Bytes::copy_from_slice(reader.take(reader.remaining())?);
         let mut from = StreamReaders::new(PAGE, &codes, &text, &plain);
         let traces = read_traces(&mut from, entry)?;
-        let mut is_wanted = vec![wanted.is_none(); records.shapes.fields().len()];
-        wanted.into_iter().flatten().for_each(|field| is_wanted[*field as usize] = true);
-        let fields = is_wanted.iter().rposition(|is| *is).map_or(0, |last| last + 1);
+        let definitions = records.shapes.fields();
+        let mut is_wanted = Vec::from_iter(definitions.iter().map(|field| match selection {
+            FieldSelection::All => true,
+            FieldSelection::Fields(_) => false,
+            FieldSelection::OwnValues => field.encoding == FieldEncoding::Raw,
+        }));
+        let fields = match selection {
+            FieldSelection::Fields(wanted) => {
+                wanted.iter().for_each(|field| is_wanted[*field as usize] = true);
+                wanted.iter().max().map_or(0, |last| *last as usize + 1)
+            }
+            FieldSelection::All | FieldSelection::OwnValues => definitions.len(),
+        };
         let (shapes, scopes, columns) = if entry.version >= FormatVersion::V4 {
             let mut rows = TypedRows::read(&mut from, entry, records, &is_wanted)?;
             let columns = (0..fields).map(|field| rows.read_field(&mut from, field, records));

@@ -44,7 +44,7 @@ pub(crate) struct InternedSpan<'a> {
 pub(crate) enum InternedValue<'a> {
     Empty,
     Int(i64),
-    /// A string that is the whole value of a term.
+    /// The [text](TermStore::text) of a term.
     Term(TermOrdinal),
     Bytes(&'a [u8]),
 }
@@ -252,7 +252,7 @@ impl<'a> InternedValueReader<'a> {
     #[inline]
     pub(super) fn resolve(&self, value: InternedValue<'a>) -> &'a [u8] {
         match value {
-            InternedValue::Term(term) => self.terms.value(self.terms.term(term)),
+            InternedValue::Term(term) => self.terms.text(term),
             InternedValue::Bytes(bytes) => bytes,
             InternedValue::Empty | InternedValue::Int(_) => &[],
         }

@@ -18,7 +18,7 @@ use crate::term::extract::{
 };
 use crate::term::store::{KeyOrdinal, TermOrdinal, TermStore};
 use crate::term::{TermBytes, code, intrinsic, text_term};
-use crate::typed_batch::{TypedSpan, TypedValue};
+use crate::typed_batch::{DecodedBatch, TypedSpan, TypedValue};
 
 /// The shapes of a span table, and how their fields are indexed.
 #[derive(Debug)]
@@ -116,6 +116,18 @@ impl SpanInterner {
         }
         let raw = span.to_otlp().filter(|raw| raw.len() == span.length())?;
         self.add(&raw, row, terms, &mut SpanScratch::default(), out)
+    }
+
+    /// The ordinals of the resource and the scope of a run in a typed batch, which `intern` gives the first
+    /// time.
+    #[inline]
+    pub(crate) fn records(
+        &mut self,
+        batch: &DecodedBatch<'_>,
+        run: usize,
+        intern: impl FnOnce() -> [u32; 2],
+    ) -> [u32; 2] {
+        self.types.records(batch.envelope_ordinals(run), intern)
     }
 
     /// Shreds a span into the scratch buffers and returns its shape, or `None` if it must be kept as OTLP.
@@ -301,8 +313,10 @@ fn index_string<'a>(
         }
         _ => {
             let (code, value) = text_term(bytes);
-            // The term of a long string has only its beginning.
-            if let (Some(term), code::STRING) = (terms.add_scalar(key, (code, value), row), code) {
+            // The term of a long string has only its beginning and a hash.
+            if let Some(term) = terms.add_scalar(key, (code, value), row)
+                && (code == code::STRING || terms.keep_text(term, bytes))
+            {
                 return InternedValue::Term(term);
             }
         }

@@ -7,8 +7,8 @@ use clew_model::wire::unzigzag;
 
 use super::value_dictionary::FieldDictionary;
 use super::values::{
-    FORM_ALL, FORM_DISTINCT, FORM_FEW, FORM_HEX, FORM_ONE, FORM_PLANES, FORM_SHARED, FORM_WIDTHS,
-    ordinal_width,
+    FORM_ALL, FORM_DISTINCT, FORM_FEW, FORM_HEX, FORM_ONE, FORM_PLANES, FORM_SHARED, FORM_SIGNED,
+    FORM_WIDTHS, ordinal_width,
 };
 use crate::encoding::codec::{SectionReader, to_u32};
 use crate::encoding::varying_number::VaryingNumberReader;
@@ -566,21 +566,18 @@ impl IntColumnReader {
                 Ok(IntColumnReader::Few { values, numbers: from.codes_bytes.slice_ref(numbers) })
             }
             FORM_WIDTHS => {
-                let (low, codes) = (unzigzag(from.codes.varint()?), from.codes.take(count)?);
-                let length = from.codes.varint_u32()? as usize;
-                let (mut bits, mut value) =
-                    (VaryingNumberReader::new(from.plain.take(length)?), low);
-                let values = Vec::from_iter(codes.iter().map(|code| {
+                let low = unzigzag(from.codes.varint()?);
+                let mut value = low;
+                IntColumnReader::read_varying(from, count, |code, bits| {
                     if let Some(code) = code.checked_sub(1) {
                         value = low.wrapping_add_unsigned(bits.read(code.into()));
                     }
                     value
-                }));
-                match bits.is_at_end() {
-                    true => Ok(IntColumnReader::All(values)),
-                    false => Err(from.codes.corrupt("its numbers do not fit their bits")),
-                }
+                })
             }
+            FORM_SIGNED => IntColumnReader::read_varying(from, count, |code, bits| {
+                bits.read((code / 2).into()).cast_signed() ^ -i64::from(code % 2)
+            }),
             FORM_PLANES => {
                 let low = i64::from_le_bytes(from.codes.array()?);
                 let width = usize::from(from.codes.u8()?);
@@ -596,6 +593,22 @@ impl IntColumnReader {
                 })
             }
             _ => Err(from.codes.corrupt("a column has an unknown form")),
+        }
+    }
+
+    /// Reads a code for each number, and the bits with which `decode` completes them.
+    #[inline]
+    fn read_varying(
+        from: &mut StreamReaders<'_>,
+        count: usize,
+        mut decode: impl FnMut(u8, &mut VaryingNumberReader<'_>) -> i64,
+    ) -> Result<IntColumnReader, BlockError> {
+        let (codes, length) = (from.codes.take(count)?, from.codes.varint_u32()? as usize);
+        let mut bits = VaryingNumberReader::new(from.plain.take(length)?);
+        let values = Vec::from_iter(codes.iter().map(|code| decode(*code, &mut bits)));
+        match bits.is_at_end() {
+            true => Ok(IntColumnReader::All(values)),
+            false => Err(from.codes.corrupt("its numbers do not fit their bits")),
         }
     }
 }

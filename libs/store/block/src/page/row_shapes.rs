@@ -16,8 +16,11 @@ pub(super) struct RowShapes {
 }
 
 impl RowShapes {
-    /// From the ordinal of each row's shape.
-    pub(super) fn from_ordinals(rows: impl Iterator<Item = u32>) -> Result<RowShapes, BlockError> {
+    /// From the ordinal of each type's shape, and the position of each row's type among these.
+    pub(super) fn from_types(
+        types: impl Iterator<Item = u32>,
+        rows: &[usize],
+    ) -> Result<RowShapes, BlockError> {
         let (mut used, mut known) = (Vec::new(), HashMap::new());
         let index = |shape| {
             u16::try_from(*known.entry(shape).or_insert_with(|| {
@@ -25,9 +28,9 @@ impl RowShapes {
                 used.len() - 1
             }))
         };
-        let indexes = rows.map(index).collect::<Result<_, _>>();
+        let indexes = types.map(index).collect::<Result<Vec<_>, _>>();
         let indexes = indexes.map_err(|_| BlockError::corrupt(PAGE, "it has too many shapes"))?;
-        Ok(RowShapes { indexes, used })
+        Ok(RowShapes { indexes: rows.iter().map(|row| indexes[*row]).collect(), used })
     }
 
     /// Reads the shapes of so many rows, before format 4.

@@ -11,7 +11,7 @@ use regex::Regex;
 use regex_syntax::hir::{Hir, HirKind, Look};
 
 use super::BlockRecords;
-use super::fields::PageFields;
+use super::fields::{FieldSelection, PageFields};
 use super::read_values::FieldValues;
 use super::shapes::{FieldEncoding, ShapeField, SpanShapes};
 use crate::error::BlockError;
@@ -154,7 +154,8 @@ impl PageScanner {
         let shapes = &self.records.shapes;
         let scans = self.scans.iter().filter(|scan| scan.has_candidates_in(page));
         let wanted = Vec::from_iter(scans.flat_map(|scan| &scan.fields).copied());
-        let fields = PageFields::read(packed, page, &self.records, Some(&wanted))?;
+        let fields =
+            PageFields::read(packed, page, &self.records, FieldSelection::Fields(&wanted))?;
         Ok(self.scans.iter().map(|scan| scan.matching_rows(page, &fields, shapes)).collect())
     }
 }

@@ -317,6 +317,11 @@ impl SpanShapes {
         true
     }
 
+    /// The ordinal of the field with the times of events, if any span has one.
+    pub(crate) fn event_time_field(&self) -> Option<u32> {
+        self.attribute(FieldEncoding::EventTime, true, &[])
+    }
+
     /// The ordinal of an attribute's field, if any span has it.
     pub(crate) fn attribute(
         &self,

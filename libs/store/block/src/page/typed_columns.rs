@@ -45,7 +45,8 @@ struct UsedType {
 }
 
 impl TypedRows {
-    /// Reads the types of the rows of a page. Only the fields that are `wanted` can be read afterwards.
+    /// Reads the types of the rows of a page. Of a field that is not `wanted`, only the values that the page
+    /// stores itself can be read afterwards.
     pub(super) fn read(
         from: &mut StreamReaders<'_>,
         entry: &PageEntry,
@@ -101,7 +102,7 @@ impl TypedRows {
             fields[field].slots.push(slot);
         }
         Ok(TypedRows {
-            shapes: RowShapes::from_ordinals(types().map(|used| used.shape))?,
+            shapes: RowShapes::from_types(used.iter().map(|used| used.shape), &rows)?,
             scopes: IntColumnReader::All(types().map(|used| used.scope.into()).collect()),
             fields,
         })
@@ -132,9 +133,7 @@ fn read_ints(
     dictionary: Option<&FieldDictionary>,
 ) -> Result<FieldValues, BlockError> {
     let stored = IntColumnReader::read(from, open)?;
-    if slots.is_empty() {
-        return Ok(FieldValues::Empty);
-    } else if slots.len() == open {
+    if slots.is_empty() || slots.len() == open {
         return Ok(FieldValues::Ints(stored));
     }
     let (mut values, mut next) = (Vec::with_capacity(slots.len()), 0..open);
@@ -166,9 +165,8 @@ fn read_strings(
         for _ in (0..open).filter(|_| has_codes) {
             from.codes.short_varint()?;
         }
-        return Ok(FieldValues::Empty);
     }
-    if slots.len() == own_count as usize {
+    if slots.is_empty() || slots.len() == own_count as usize {
         return Ok(own.map_or(FieldValues::Empty, FieldValues::Bytes));
     }
     let shared = to_u32(dictionary.map_or(0, |dictionary| dictionary.len()));

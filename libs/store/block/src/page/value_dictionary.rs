@@ -3,7 +3,7 @@
 //!
 //! Stored form: the number of fields; for each, the number of its values and their lengths (varints),
 //! and then their bytes. A number has 8 bytes. From format 4 on, the [types](super::types) follow, and
-//! then the *common text* (bytes), which is the zstd dictionary for the text of the pages. All that is
+//! then the zstd dictionaries for the codes and for the text of the pages (bytes). All that is
 //! then compressed by itself, and stored as its length (varint) and a zstd frame (bytes).
 
 use std::sync::{Arc, OnceLock};
@@ -48,7 +48,9 @@ pub(super) struct OpenValueDictionary {
     /// By the ordinal of the field. Decoded pages share them.
     fields: Vec<Arc<FieldDictionary>>,
     pub(super) types: SpanTypes,
-    pub(super) common_text: Vec<u8>,
+    /// The zstd dictionaries of the pages' streams.
+    pub(super) codes: Vec<u8>,
+    pub(super) text: Vec<u8>,
 }
 
 #[derive(Debug, Default)]
@@ -146,7 +148,8 @@ impl OpenValueDictionary {
         }
         if version >= FormatVersion::V4 {
             dictionary.types = SpanTypes::read(reader)?;
-            dictionary.common_text = reader.bytes()?.to_vec();
+            dictionary.codes = reader.bytes()?.to_vec();
+            dictionary.text = reader.bytes()?.to_vec();
         }
         Ok(dictionary)
     }
@@ -161,7 +164,8 @@ impl OpenValueDictionary {
         };
         self.fields.iter().map(bytes).sum::<usize>()
             + self.types.memory_bytes()
-            + self.common_text.len()
+            + self.codes.len()
+            + self.text.len()
     }
 }
 
@@ -207,14 +211,20 @@ impl ValueDictionaryWriter {
         self.candidates.get(&candidate_key(hash)).is_some_and(|traces| *traces >= TRACES_MIN)
     }
 
-    /// The ordinal of a value. It is added if it is common and there is room.
-    pub(super) fn share(&mut self, field: u32, hash: u64, value: &[u8]) -> Option<u32> {
+    /// The ordinal of a value that has been added.
+    #[inline]
+    pub(super) fn find(&self, field: u32, hash: u64, value: &[u8]) -> Option<u32> {
         let known = self.index.find(hash, |&(other, owner, ordinal)| {
             (other, owner) == (hash, field)
                 && self.fields[field as usize].get(ordinal as usize) == Some(value)
         });
-        if let Some((.., ordinal)) = known {
-            return Some(*ordinal);
+        known.map(|(.., ordinal)| *ordinal)
+    }
+
+    /// The ordinal of a value. It is added if it is common and there is room.
+    pub(super) fn share(&mut self, field: u32, hash: u64, value: &[u8]) -> Option<u32> {
+        if let Some(ordinal) = self.find(field, hash, value) {
+            return Some(ordinal);
         }
         let has_room = value.len() <= VALUE_BYTES_MAX && self.bytes + value.len() <= BYTES_MAX;
         if !has_room || !self.is_common(hash) {

@@ -21,6 +21,8 @@
 //!   rest in `plain`. Only before format 4.
 //! - 3, others: the smallest (zigzag varint); per value 0 if it equals the one before, or else one plus
 //!   the code of its offset as a [`VaryingNumber`]; the length of their bits (varint), which are in `plain`.
+//! - 4, others, of both signs: per value twice the code of its magnitude, plus one if it is negative; then
+//!   their bits, as in form 3. The magnitude of a negative number is its complement.
 //!
 //! Numbers of values are one byte each up to 256 distinct ones, else two or four planes.
 
@@ -56,6 +58,7 @@ pub(crate) const FORM_ONE: u8 = 0;
 pub(crate) const FORM_FEW: u8 = 1;
 pub(crate) const FORM_PLANES: u8 = 2;
 pub(crate) const FORM_WIDTHS: u8 = 3;
+pub(crate) const FORM_SIGNED: u8 = 4;
 
 /// Writes strings that hardly repeat.
 pub(super) fn write_own_strings(values: &[&[u8]], out: &mut PageStreams) {
@@ -227,6 +230,9 @@ pub(super) fn write_varying_ints(values: &[i64], out: &mut PageStreams) {
         return;
     }
     let low = values.iter().copied().min().unwrap_or(0);
+    if low < 0 && values.iter().any(|value| *value >= 0) {
+        return write_signed_ints(values, out);
+    }
     out.codes.push(FORM_WIDTHS);
     put_varint(&mut out.codes, zigzag(low));
     let (mut before, mut bits) = (None, Vec::with_capacity(values.len() * 4));
@@ -240,6 +246,19 @@ pub(super) fn write_varying_ints(values: &[i64], out: &mut PageStreams) {
         number.bits
     });
     put_varying_bits(&mut bits, offsets);
+    put_varint(&mut out.codes, bits.len() as u64);
+    out.plain.append(&mut bits);
+}
+
+fn write_signed_ints(values: &[i64], out: &mut PageStreams) {
+    out.codes.push(FORM_SIGNED);
+    let mut bits = Vec::with_capacity(values.len() * 4);
+    let magnitudes = values.iter().map(|value| {
+        let number = VaryingNumber::new((value ^ (value >> 63)).cast_unsigned());
+        out.codes.push(2 * number.code + u8::from(*value < 0));
+        number.bits
+    });
+    put_varying_bits(&mut bits, magnitudes);
     put_varint(&mut out.codes, bits.len() as u64);
     out.plain.append(&mut bits);
 }

@@ -5,6 +5,7 @@ mod interned;
 mod open_page;
 mod packed;
 mod slots;
+mod term_numbers;
 mod typed;
 mod v3;
 
@@ -13,6 +14,7 @@ use clew_model::TraceId;
 use self::interned::ShapeMapping;
 use self::open_page::{FieldColumnBuffer, OpenPage, PageRow};
 use self::packed::PackedPages;
+use self::term_numbers::TermNumbers;
 use self::typed::TypedEncoder;
 use self::v3::V3Encoder;
 use super::PageSections;
@@ -75,9 +77,7 @@ pub(crate) struct PagesWriter {
     columns: Vec<u8>,
     /// They get the places and checksums of their pages at the end, because the encoder holds some back.
     entries: Vec<PageEntry>,
-    /// For each term, the last page that had its value, and the value's ordinal in that page's
-    /// dictionary.
-    term_numbers: Vec<(u32, u32)>,
+    term_numbers: TermNumbers,
     /// For each span table.
     mappings: Vec<ShapeMapping>,
 }
@@ -100,7 +100,7 @@ impl PagesWriter {
             pages: PackedPages::new(options.page_level)?,
             columns: Vec::new(),
             entries: Vec::new(),
-            term_numbers: Vec::new(),
+            term_numbers: TermNumbers::default(),
             mappings: Vec::new(),
         })
     }
@@ -137,6 +137,7 @@ impl PagesWriter {
     pub(super) fn add_row(&mut self, row: u32, shape: u32, scope: u32, columns: &ColumnRow) {
         let kind_and_status = [columns.kind, columns.status];
         self.open.rows.push(PageRow { shape, scope, kind_and_status });
+        self.open.durations.push(columns.duration);
         self.fixed.push(row, columns);
     }
 
@@ -163,20 +164,14 @@ impl PagesWriter {
         term: TermOrdinal,
         value: impl FnOnce() -> &'v [u8],
     ) {
-        let page = to_u32(self.entries.len());
-        let at = term as usize;
-        if self.term_numbers.len() <= at {
-            self.term_numbers.resize(at + at / 4 + 1, (u32::MAX, 0));
-        }
-        let (cached_page, number) = self.term_numbers[at];
-        if cached_page == page
+        if let Some(number) = self.term_numbers.get(term)
             && let FieldColumnBuffer::Bytes(column) = self.open.column(self.shapes.shapes(), field)
         {
             column.numbers.push(number);
             return;
         }
         let number = self.put_bytes(field, value());
-        self.term_numbers[at] = (page, number);
+        self.term_numbers.set(term, field, number);
     }
 
     /// Appends a trace; returns its first page. A trace larger than a page has pages of its own.
@@ -286,10 +281,13 @@ impl PagesWriter {
             columns_crc32c: crc32c::crc32c(&self.columns[columns_start..]),
         });
         let PagesWriter { open, shapes, dictionary, pages, .. } = self;
-        match &mut self.encoder {
-            PageEncoder::V3(encoder) => encoder.add(open, dictionary, pages)?,
+        let shared = match &mut self.encoder {
+            PageEncoder::V3(encoder) => {
+                encoder.add(open, dictionary, pages).map(|()| Vec::new())?
+            }
             PageEncoder::V4(encoder) => encoder.add(open, shapes.shapes(), dictionary, pages)?,
-        }
+        };
+        self.term_numbers.end_page(&shared);
         self.open.clear();
         Ok(())
     }

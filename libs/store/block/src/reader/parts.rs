@@ -109,7 +109,7 @@ impl Block {
                 IndexPartContent::Dictionary(Arc::new(TermDictionary::open(section)?))
             }
             IndexPart::Locator => IndexPartContent::Locator(Arc::new(
-                RareValueLocator::open_header(&directory()?.locator, bytes)?,
+                RareValueLocator::open_header(&directory()?.locator, bytes, self.footer.version)?,
             )),
             IndexPart::Slots(chunk) => {
                 directory()?.locator.verify(chunk, bytes)?;

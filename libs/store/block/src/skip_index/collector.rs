@@ -11,7 +11,7 @@ use super::terms::{FieldHasher, ValueTerm, visit_grams};
 use super::{IndexedBlock, SkipIndexLayout};
 use crate::encoding::hash::hash64;
 use crate::error::BlockError;
-use crate::page::{FieldValueSink, visit_attributes, visit_page_values};
+use crate::page::{FieldValueSink, visit_attributes, visit_page_values, visit_shared_values};
 use crate::reader::Block;
 use crate::term::{DecodedTerm, TermBytes, code, decode, value_terms, with_bytes};
 
@@ -41,6 +41,8 @@ pub struct BlockValues {
 pub struct BlockValueCollector {
     block: Block,
     sink: TermSink,
+    /// Whether the sink has the values that pages share.
+    has_shared_values: bool,
 }
 
 #[derive(Debug)]
@@ -91,7 +93,7 @@ impl BlockValueCollector {
         for scope in block.records().scopes.iter().flat_map(|it| ScopeView::parse(&it.bytes)) {
             visit_attributes(AttributeScope::Instrumentation, scope.attributes(), &mut sink);
         }
-        BlockValueCollector { block, sink }
+        BlockValueCollector { block, sink, has_shared_values: false }
     }
 
     /// Adds a page, by its index in the directory, from its bytes and those of its columns.
@@ -106,6 +108,9 @@ impl BlockValueCollector {
     ) -> Result<(), BlockError> {
         let entry = self.block.pages().entries().get(index);
         let entry = entry.ok_or(BlockError::NotLoaded { section: "page" })?;
+        if !std::mem::replace(&mut self.has_shared_values, true) {
+            visit_shared_values(self.block.records(), &mut self.sink)?;
+        }
         visit_page_values(packed, columns, entry, self.block.records(), &mut self.sink)
     }
 

@@ -8,7 +8,7 @@
 //! they are *rare* values, of which only row and hash are kept, or row and number. That is a tenth
 //! of the memory and of the time, and nothing is lost: a lookup scans the list.
 
-use hashbrown::HashTable;
+use hashbrown::{HashMap, HashTable};
 
 use clew_model::otlp::AnyValueView;
 use clew_model::semconv::{PEER_ATTRIBUTES, peer_attribute_position};
@@ -172,6 +172,8 @@ pub(crate) struct TermStore {
     key_index: HashTable<(u32, KeyOrdinal)>,
     terms: Vec<TermEntry>,
     values: Vec<u8>,
+    /// The whole texts of long strings, for those who [keep](TermStore::keep_text) them here.
+    long_texts: HashMap<TermOrdinal, Box<[u8]>>,
     listed_rows: usize,
     rare_values: usize,
     peer_text_bytes: usize,
@@ -202,6 +204,7 @@ impl TermStore {
             key_index: HashTable::new(),
             terms: Vec::new(),
             values: Vec::new(),
+            long_texts: HashMap::new(),
             listed_rows: 0,
             rare_values: 0,
             peer_text_bytes: 0,
@@ -466,7 +469,21 @@ impl TermStore {
         &self.values[term.offset as usize..][..usize::from(term.length)]
     }
 
-    /// The approximate memory use in bytes.
+    /// Keeps the whole `text` of a long string's term. Returns false if another text has the same term.
+    pub(crate) fn keep_text(&mut self, term: TermOrdinal, text: &[u8]) -> bool {
+        **self.long_texts.entry(term).or_insert_with(|| text.into()) == *text
+    }
+
+    /// The value of a string's term, or the text that was kept for it.
+    #[inline]
+    pub(crate) fn text(&self, ordinal: TermOrdinal) -> &[u8] {
+        match self.term(ordinal) {
+            term if term.code == code::STRING => self.value(term),
+            _ => self.long_texts.get(&ordinal).map_or(&[], |text| text),
+        }
+    }
+
+    /// The approximate memory use in bytes. Kept texts are left out, because their spans count them.
     pub(crate) fn memory_bytes(&self) -> usize {
         self.values.capacity()
             + self.key_bytes.capacity()

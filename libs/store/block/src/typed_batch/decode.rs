@@ -240,6 +240,23 @@ impl DecodedBatch<'_> {
         self.runs.iter().map(move |(envelopes, rows)| (envelopes.map(envelope), *rows))
     }
 
+    /// The ID of its store, and the ordinals that the resource and the scope of a run have there.
+    #[inline]
+    pub(crate) fn envelope_ordinals(&self, run: usize) -> (u64, [u32; 2]) {
+        (self.store.id, self.runs[run].0)
+    }
+
+    /// A hash of the resource and the scope of a run, which depends on the seed of the store as well.
+    #[inline]
+    pub(crate) fn envelope_hash(&self, run: usize, seed: u64) -> u64 {
+        let mut hasher = table_hasher(seed);
+        self.runs[run]
+            .0
+            .iter()
+            .for_each(|at| hasher.write_u64(self.store.envelopes[*at as usize].hash));
+        hasher.finish()
+    }
+
     /// The span at a position that exists.
     #[inline]
     pub(crate) fn span(&self, at: usize) -> TypedSpan<'_> {

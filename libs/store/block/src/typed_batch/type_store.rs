@@ -100,6 +100,8 @@ pub(super) enum TypeSlot {
 pub(super) struct ReceivedEnvelope {
     pub(super) message: Box<[u8]>,
     pub(super) schema_url: Box<str>,
+    /// Of both.
+    pub(super) hash: u64,
 }
 
 fn push<T>(all: &mut Vec<T>, new: T) -> u32 {
@@ -296,8 +298,9 @@ impl TypeStore {
         let parts = pieces.split_first().filter(|_| length <= BATCH_BYTES_MAX);
         let (schema_url, message) = parts.ok_or(corrupt("a resource or a scope is malformed"))?;
         let schema_url = str::from_utf8(schema_url).map_err(|_| corrupt("a URL is not UTF-8"))?;
-        let new =
-            ReceivedEnvelope { message: message.concat().into(), schema_url: schema_url.into() };
+        let message = message.concat();
+        let hash = table_hash(table_hash(self.seed, schema_url.as_bytes()), &message);
+        let new = ReceivedEnvelope { message: message.into(), schema_url: schema_url.into(), hash };
         self.bytes += length;
         Ok(push(&mut self.envelopes, new))
     }

@@ -44,7 +44,8 @@ pub struct TypeTable {
     /// The number of batches that had an open string, by its hash.
     candidates: HashMap<u32, u8>,
     types: HashMap<TypeKey, CurrentType>,
-    envelopes: HashTable<(u64, u32)>,
+    /// By two hashes of their bytes. Comparing those instead would miss the CPU cache for each field.
+    envelopes: HashMap<[u64; 2], u32>,
 }
 
 #[derive(Debug)]
@@ -152,7 +153,7 @@ impl TypeTable {
             constants: HashTable::new(),
             candidates: HashMap::new(),
             types: HashMap::new(),
-            envelopes: HashTable::new(),
+            envelopes: HashMap::new(),
         }
     }
 
@@ -314,14 +315,9 @@ impl TypeTable {
     /// The number of a resource or a scope. Each of its fields is a constant, because pods share most.
     pub(super) fn intern_envelope(&mut self, envelope: SpanEnvelope<'_>) -> u32 {
         let SpanEnvelope { message, schema_url } = envelope;
-        let hash = table_hash(table_hash(self.seed, schema_url), message);
-        let is_same = |number: u32| {
-            let references = self.definitions.references(number);
-            let mut pieces = references.iter().map(|piece| self.definitions.content(*piece));
-            pieces.next() == Some(schema_url)
-                && pieces.try_fold(message, <[u8]>::strip_prefix) == Some(&[])
-        };
-        if let Some((_, number)) = self.envelopes.find(hash, |it| it.0 == hash && is_same(it.1)) {
+        let hashes =
+            [self.seed, !self.seed].map(|seed| table_hash(table_hash(seed, schema_url), message));
+        if let Some(number) = self.envelopes.get(&hashes) {
             return *number;
         }
         let mut references = vec![self.intern_constant(ENVELOPE_FIELD, schema_url)];
@@ -334,7 +330,7 @@ impl TypeTable {
             references.push(self.intern_constant(ENVELOPE_FIELD, piece));
         }
         let number = self.definitions.add(DefinitionKind::Envelope, &references, &[]);
-        self.envelopes.insert_unique(hash, (hash, number), |it| it.0);
+        self.envelopes.insert(hashes, number);
         number
     }
 }

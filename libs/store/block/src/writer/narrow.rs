@@ -29,7 +29,10 @@ impl NarrowColumnsWriter {
         version: FormatVersion,
         out: &mut SectionBuffer,
     ) -> Result<(), BlockError> {
-        out.put_raw(SectionKind::Seconds, &self.seconds.finish());
+        match version >= FormatVersion::V4 {
+            true => out.put_compressed(SectionKind::Seconds, &self.seconds.finish())?,
+            false => out.put_raw(SectionKind::Seconds, &self.seconds.finish()),
+        }
         out.put_compressed(SectionKind::RowResources, &NarrowColumn::write(&self.resources))?;
         let write = match version >= FormatVersion::V4 {
             true => NarrowColumn::write_planes,

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::ops::Bound;
 
-use clew_block::{LookupResult, RowSet, SpanTable};
+use clew_block::{BlockOptions, LookupResult, RowSet, SectionKind, SpanTable};
 use clew_traceql::plan::{AttributeScope, FieldCondition, ScopedField, ValuePredicate};
 use clew_traceql::value::Static;
 
@@ -11,6 +11,7 @@ use crate::round_trip::{OPTIONS, build_table, flush, open, tag_values};
 use crate::spans::{
     AttributeValue, Batch, TestSpan, any_value, bare_traces_data, bytes_field, traces_data,
 };
+use crate::types::section_bytes;
 
 const SPANS: u64 = 9_000;
 
@@ -194,4 +195,68 @@ fn the_trace_filter_has_few_false_positives() {
     let absent = (1..=100_000u128).map(|n| clew_model::TraceId((n << 40).to_be_bytes()));
     let passed = absent.filter(|id| filter.contains(id)).count();
     assert!(passed < 10, "{passed} of 100,000");
+}
+
+/// Longer than a term, and unique but for the one that every 500th span has.
+fn long_text(n: u64) -> String {
+    let id = if n.is_multiple_of(500) { "common".to_owned() } else { text_value(n) };
+    format!("{} WHERE id = '{id}'", "SELECT a long list of columns, ".repeat(10))
+}
+
+const LONG_TEXTS: u64 = 3_000;
+
+fn long_texts_table() -> SpanTable {
+    let span = |n| TestSpan {
+        attributes: vec![("db.statement".to_owned(), AttributeValue::Text(long_text(n)))],
+        ..span(n)
+    };
+    let spans = (0..LONG_TEXTS).map(span).collect();
+    build_table(&[traces_data(&[Batch { spans, ..Batch::default() }])])
+}
+
+#[test]
+fn lookups_of_rare_long_texts_lose_nothing() {
+    use ValuePredicate::{Exists, Matches, NotEquals, StringRange};
+    let (table, field, wanted) = (long_texts_table(), attribute("db.statement"), long_text(1_234));
+    let pattern = regex::Regex::new(&format!("^(?s:.*{}.*)$", text_value(1_234))).unwrap();
+    let above = StringRange(Bound::Excluded(wanted.as_str().into()), Bound::Unbounded);
+    let cases: [(ValuePredicate, &dyn Fn(&str) -> bool); 7] = [
+        (text(&wanted), &|it| it == wanted),
+        (text(&long_text(0)), &|it| it.contains("common")),
+        (text(&long_text(LONG_TEXTS + 1)), &|_| false),
+        (NotEquals(Static::string(&wanted)), &|it| it != wanted),
+        (Matches(pattern.into()), &|it| it == wanted),
+        (above, &|it| it > wanted.as_str()),
+        (Exists, &|_| true),
+    ];
+    for text_index in [true, false] {
+        let search = open(&flush(&table, &BlockOptions { text_index, ..OPTIONS })).unwrap().search;
+        for (test, passes) in &cases {
+            let condition = FieldCondition { field: field.clone(), test: test.clone() };
+            let found = search.lookup(&condition).unwrap();
+            let rows = numbers(&found.rows, |row| search.row_start_end(row).unwrap().0);
+            let expected = BTreeSet::from_iter((0..LONG_TEXTS).filter(|n| passes(&long_text(*n))));
+            assert!(rows.is_superset(&expected), "{condition:?}");
+            assert!(!found.exact || rows == expected, "{condition:?}");
+            if matches!(test, ValuePredicate::Equals(_)) {
+                assert!(rows.len() < expected.len() + 20, "{condition:?}: {}", rows.len());
+            }
+        }
+    }
+}
+
+#[test]
+fn rare_long_texts_stay_out_of_the_dictionary() {
+    let block = flush(&long_texts_table(), &OPTIONS);
+    let dictionary = section_bytes(&block, SectionKind::Dictionary);
+    assert!(dictionary < LONG_TEXTS, "{dictionary} bytes");
+    let opened = open(&block).unwrap();
+    let (_, end) = tag_values(&opened.search, &attribute("db.statement")).unwrap();
+    let mut texts = BTreeSet::new();
+    for page in &opened.pages {
+        page.visit_texts("db.statement", &end.long_values, opened.block.records(), |text| {
+            texts.insert(text.to_owned());
+        });
+    }
+    assert_eq!(texts, (0..LONG_TEXTS).map(long_text).collect());
 }

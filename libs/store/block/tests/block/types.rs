@@ -6,7 +6,7 @@ use clew_block::{
 };
 use clew_model::hash::fmix64;
 use clew_model::otlp::AnyValueView;
-use clew_model::otlp::writer::{SpanWriter, encode_request, encode_resource};
+use clew_model::otlp::writer::{NO_ATTRIBUTES, SpanWriter, encode_request, encode_resource};
 use clew_traceql::plan::{AttributeScope, FieldCondition, Intrinsic, ScopedField, ValuePredicate};
 use clew_traceql::value::Static;
 use proptest::prelude::*;
@@ -74,7 +74,7 @@ fn equals(name: &str, value: Static) -> FieldCondition {
     FieldCondition { field, test: ValuePredicate::Equals(value) }
 }
 
-fn section_bytes(block: &Bytes, kind: SectionKind) -> u64 {
+pub(crate) fn section_bytes(block: &Bytes, kind: SectionKind) -> u64 {
     let range = Block::open(block).unwrap().footer().section_range(kind).unwrap();
     range.end - range.start
 }
@@ -128,6 +128,47 @@ fn a_term_outside_of_types_does_not_read_them() {
     let (rows, parts) =
         run_until_loaded((&block, &typed), |it| it.lookup(&user).unwrap().rows.len());
     assert!(rows >= SPANS_PER_TRACE && !parts.contains(&IndexPart::RowTypes), "{rows}, {parts:?}");
+}
+
+#[test]
+fn a_unique_value_does_not_read_the_types() {
+    let request = request(20_000, |span, number| {
+        shop_span(span, number);
+        span.attribute("request.id", format!("{:x}", fmix64(number)).as_str());
+    });
+    let typed = flush(&build_table(&[request]), &options(true));
+    let id = equals("request.id", Static::string(&format!("{:x}", fmix64(77))));
+    let block = Block::open(&typed).unwrap();
+    let (rows, parts) = run_until_loaded((&block, &typed), |it| it.lookup(&id).unwrap().rows.len());
+    assert!(rows > 0 && !parts.contains(&IndexPart::RowTypes), "{rows}, {parts:?}");
+}
+
+#[test]
+fn events_near_each_other_or_the_end_take_few_bytes() {
+    const SPANS: u64 = 5_000;
+    let span = |number: u64| {
+        let trace = u128::from(fmix64(number / SPANS_PER_TRACE + 1)).to_le_bytes();
+        let mut span = SpanWriter::new(trace, fmix64(number + 1).to_be_bytes());
+        let random = |part: u64, below: u64| fmix64(number << 3 | part) % below;
+        let (start, end) = (START + number, START + number + 1_000_000 + random(0, 1 << 30));
+        let first = start + random(1, 100);
+        span.times(start, end);
+        for time in [first, first + random(2, 100), end - random(3, 100)] {
+            span.event(time, "step", NO_ATTRIBUTES);
+        }
+        if number % 100 == 0 {
+            for time in [0, start - 5, end + 5, u64::MAX] {
+                span.event(time, "outside", NO_ATTRIBUTES);
+            }
+        }
+        span.finish()
+    };
+    let request = Bytes::from(encode_request(&[], (0..SPANS).map(span)));
+    let typed = flush(&build_table(std::slice::from_ref(&request)), &options(true));
+    assert_has_traces(&typed, request);
+    // Each span has a tenth of a trace ID. Relative to the start, the last event alone needs 4 bytes.
+    let bytes = section_bytes(&typed, SectionKind::Pages);
+    assert!(bytes < 6 * SPANS, "{bytes} bytes");
 }
 
 type Describe = fn(&mut SpanWriter, u64);

@@ -3,8 +3,9 @@
 use clew_model::hash::fmix64;
 use clew_model::wire::put_varint;
 
-use super::{LocatorEntry, LocatorLayout, slot_bits, slot_target};
+use super::{LocatorEntry, LocatorLayout, listed_hash, locator_hash, slot_bits, slot_target};
 use crate::encoding::codec::to_u32;
+use crate::format::footer::FormatVersion;
 
 /// The number of seeds to try before falling back to a list. A seed fails once in thousands.
 const ATTEMPTS: u64 = 64;
@@ -12,6 +13,7 @@ const ATTEMPTS: u64 = 64;
 /// Collects the entries of a locator. They are grouped by hash, so that entries with nearby slots are
 /// close in memory, and building the function has fewer cache misses.
 pub(crate) struct LocatorWriter {
+    version: FormatVersion,
     /// Indexed by the highest byte of the mixed hash. Growing a single list would need a large copy.
     groups: Vec<Vec<PackedEntry>>,
 }
@@ -30,12 +32,13 @@ impl PackedEntry {
 }
 
 impl LocatorWriter {
-    pub(crate) fn new() -> LocatorWriter {
-        LocatorWriter { groups: vec![Vec::new(); 256] }
+    pub(crate) fn new(version: FormatVersion) -> LocatorWriter {
+        LocatorWriter { version, groups: vec![Vec::new(); 256] }
     }
 
-    /// A value may occur on several pages.
-    pub(crate) fn add(&mut self, (hash, page): LocatorEntry) {
+    /// Takes the hashes of a key and its value. A value may occur on several pages.
+    pub(crate) fn add(&mut self, key: u64, value: u64, page: u32) {
+        let hash = locator_hash(self.version, key, value);
         let group = usize::from(fmix64(hash).to_be_bytes()[0]);
         self.groups[group].push(PackedEntry { hash: hash.to_ne_bytes(), page });
     }
@@ -57,21 +60,31 @@ impl LocatorWriter {
                 }
             }
         }
-        put_locator(single, listed, pages)
+        put_locator(self.version, single, listed, pages)
     }
 }
 
 /// `single` has the values that occur on one page, and `listed` the others.
-fn put_locator(mut single: Vec<PackedEntry>, mut listed: Vec<LocatorEntry>, pages: u32) -> Vec<u8> {
-    let function = LocatorFunctionBuilder::build(&single);
+fn put_locator(
+    version: FormatVersion,
+    mut single: Vec<PackedEntry>,
+    mut listed: Vec<LocatorEntry>,
+    pages: u32,
+) -> Vec<u8> {
+    let function = LocatorFunctionBuilder::build(version, &single);
     if function.is_none() {
         listed.extend(single.drain(..).map(|entry| entry.unpack()));
     }
+    listed.iter_mut().for_each(|(hash, _)| *hash = listed_hash(version, *hash));
     listed.sort_unstable();
     let mut out = Vec::new();
     put_varint(&mut out, listed.len() as u64);
+    let mut before = 0;
     for (hash, page) in &listed {
-        out.extend_from_slice(&hash.to_le_bytes());
+        match version >= FormatVersion::V4 {
+            true => put_varint(&mut out, hash - std::mem::replace(&mut before, *hash)),
+            false => out.extend_from_slice(&hash.to_le_bytes()),
+        }
         put_varint(&mut out, u64::from(*page));
     }
     put_varint(&mut out, u64::from(pages));
@@ -80,7 +93,7 @@ fn put_locator(mut single: Vec<PackedEntry>, mut listed: Vec<LocatorEntry>, page
         out.extend_from_slice(&layout.seed.to_le_bytes());
         out.push(layout.segment_bits.to_le_bytes()[0]);
         put_varint(&mut out, u64::from(layout.segments));
-        put_slots(&mut out, &slots, slot_bits(pages));
+        put_slots(&mut out, &slots, slot_bits(version, pages));
     }
     out
 }
@@ -107,14 +120,19 @@ struct LocatorFunctionBuilder {
 
 impl LocatorFunctionBuilder {
     /// Returns `None` if no seed works, which is always the case with duplicate hashes.
-    fn build(values: &[PackedEntry]) -> Option<LocatorFunctionBuilder> {
+    fn build(version: FormatVersion, values: &[PackedEntry]) -> Option<LocatorFunctionBuilder> {
         let layout = LocatorLayout::for_values(values.len());
-        (0..ATTEMPTS)
-            .find_map(|seed| LocatorFunctionBuilder::peel(values, LocatorLayout { seed, ..layout }))
+        (0..ATTEMPTS).find_map(|seed| {
+            LocatorFunctionBuilder::peel(version, values, LocatorLayout { seed, ..layout })
+        })
     }
 
     /// Repeatedly removes a value that is alone in a slot, then fills the slots in reverse order.
-    fn peel(values: &[PackedEntry], layout: LocatorLayout) -> Option<LocatorFunctionBuilder> {
+    fn peel(
+        version: FormatVersion,
+        values: &[PackedEntry],
+        layout: LocatorLayout,
+    ) -> Option<LocatorFunctionBuilder> {
         let with_seed = |entry: PackedEntry| {
             let (hash, page) = entry.unpack();
             (fmix64(hash.wrapping_add(layout.seed)), page)
@@ -157,7 +175,7 @@ impl LocatorFunctionBuilder {
             let (hash, page) = with_seed(values[entry_indexes[slot as usize] as usize]);
             // The slot itself is still zero.
             let others = layout.slots(hash).into_iter().fold(0, |sum, slot| sum ^ slots[slot]);
-            slots[slot as usize] = others ^ slot_target(hash, page);
+            slots[slot as usize] = others ^ slot_target(version, hash, page);
         }
         Some(LocatorFunctionBuilder { layout, slots })
     }

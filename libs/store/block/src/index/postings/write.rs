@@ -26,6 +26,18 @@ const SAVED_ENTRIES_MIN: usize = 8;
 pub(crate) enum ListOwner {
     Term,
     Key,
+    /// Is among the lists of keys, but never names types. A search for one rare value would have to read
+    /// those of all rows, in addition to a single page.
+    RareTexts,
+}
+
+impl ListOwner {
+    const fn sequence(self) -> usize {
+        match self {
+            ListOwner::Term => 0,
+            ListOwner::Key | ListOwner::RareTexts => 1,
+        }
+    }
 }
 
 /// Turns rows in any order into posting lists.
@@ -35,7 +47,7 @@ pub(crate) struct PostingsWriter {
     encoder: RowListEncoder,
     /// `None` before format 4.
     types: Option<TypeCounter>,
-    /// By [`ListOwner`].
+    /// By [`ListOwner::sequence`].
     frames: [FrameWriter; 2],
     zstd: Compressor,
 }
@@ -155,7 +167,7 @@ impl PostingsWriter {
         }
     }
 
-    /// Appends the rows of `list`, which may be changed. Only the list of a key may have a row twice.
+    /// Appends the rows of `list`, which may be changed. The list of a term has no row twice.
     /// Returns how many distinct rows it has, and where they are among the lists of this owner.
     pub(crate) fn put(
         &mut self,
@@ -163,16 +175,18 @@ impl PostingsWriter {
         list: &mut Vec<u32>,
     ) -> Result<(u32, Range<usize>), BlockError> {
         let start = self.position(owner);
-        let frames = &mut self.frames[owner as usize];
+        let frames = &mut self.frames[owner.sequence()];
         let mut count = 0;
         if let Some(counter) = &mut self.types {
             if matches!(owner, ListOwner::Key) {
                 self.encoder.sort(list);
             }
             let types;
-            (types, count) = match list.len() > SAVED_ENTRIES_MIN {
-                true => counter.take_types(list),
-                false => (Vec::new(), 0),
+            (types, count) = match owner {
+                ListOwner::Term | ListOwner::Key if list.len() > SAVED_ENTRIES_MIN => {
+                    counter.take_types(list)
+                }
+                _ => (Vec::new(), 0),
             };
             put_varint(&mut frames.open, types.len() as u64);
             if !types.is_empty() {
@@ -193,7 +207,7 @@ impl PostingsWriter {
     /// The raw offset at which the next list of this owner will begin. The lists of keys follow those of
     /// terms.
     pub(crate) const fn position(&self, owner: ListOwner) -> usize {
-        let frames = &self.frames[owner as usize];
+        let frames = &self.frames[owner.sequence()];
         frames.start + frames.open.len()
     }
 

@@ -1,4 +1,4 @@
-//! What the shapes and constants of typed batches are in one span table. With that, only the first span
+//! What the shapes, constants, resources and scopes of typed batches are in one span table. With that, only the first span
 //! that has a constant checks and hashes it.
 
 use crate::page::shapes::SpanShapesBuilder;
@@ -13,6 +13,8 @@ pub(super) struct TypeCache {
     /// The ID of the type store by whose ordinals the lists are indexed.
     store: u64,
     shapes: Vec<u32>,
+    /// For each envelope, its ordinal as a resource and then as a scope.
+    records: Vec<u32>,
     /// For each constant, a field and its term in that field.
     terms: Vec<(u32, TermOrdinal)>,
 }
@@ -25,6 +27,34 @@ fn set<T: Copy>(all: &mut Vec<T>, at: u32, value: T, unknown: T) {
 }
 
 impl TypeCache {
+    #[inline]
+    fn use_store(&mut self, store: u64) {
+        if self.store != store {
+            *self = TypeCache { store, ..TypeCache::default() };
+        }
+    }
+
+    /// The table's ordinals of the resource and the scope of a run. `intern` finds them the first time.
+    #[inline]
+    pub(super) fn records(
+        &mut self,
+        (store, [resource, scope]): (u64, [u32; 2]),
+        intern: impl FnOnce() -> [u32; 2],
+    ) -> [u32; 2] {
+        self.use_store(store);
+        let places = [2 * resource, 2 * scope + 1];
+        let mut ordinals =
+            places.map(|at| self.records.get(at as usize).copied().unwrap_or(UNKNOWN));
+        if ordinals.contains(&UNKNOWN) {
+            ordinals = intern();
+            places
+                .into_iter()
+                .zip(ordinals)
+                .for_each(|(at, it)| set(&mut self.records, at, it, UNKNOWN));
+        }
+        ordinals
+    }
+
     /// The table's ordinal of the span's shape, unless there is no room for it. This must be called first
     /// for each span.
     #[inline]
@@ -33,11 +63,7 @@ impl TypeCache {
         span: TypedSpan<'_>,
         shapes: &mut SpanShapesBuilder,
     ) -> Option<u32> {
-        if self.store != span.store_id() {
-            self.store = span.store_id();
-            self.shapes.clear();
-            self.terms.clear();
-        }
+        self.use_store(span.store_id());
         let known = self.shapes.get(span.shape() as usize).copied().filter(|it| *it != UNKNOWN);
         known.or_else(|| self.add_shape(span, shapes))
     }
@@ -64,6 +90,6 @@ impl TypeCache {
     }
 
     pub(super) fn memory_bytes(&self) -> usize {
-        self.shapes.capacity() * 4 + self.terms.capacity() * 8
+        (self.shapes.capacity() + self.records.capacity()) * 4 + self.terms.capacity() * 8
     }
 }

@@ -9,11 +9,15 @@ use crate::encoding::hash::table_hash;
 use crate::page::assemble::PageTraceRows;
 use crate::page::shapes::{ColumnType, ShapeField, SpanShapes};
 
+/// Marks a number that is an ordinal in the value dictionary. Only format 4 has such numbers.
+pub(super) const SHARED: u32 = 1 << 31;
+
 /// A column of byte strings, as its distinct values and the number of each value among them.
 #[derive(Debug, Default)]
 pub(super) struct StringColumnBuffer {
     /// Where the distinct values lie in the page's buffer, in the order of their first use.
     pub(super) distinct: Vec<(u32, u32)>,
+    /// A value that is known to be [`SHARED`] need not be among the distinct ones.
     pub(super) numbers: Vec<u32>,
 }
 
@@ -65,6 +69,8 @@ pub(super) struct OpenPage {
     pub(super) raw_length: usize,
     pub(super) parts: Vec<PageTraceRows>,
     pub(super) rows: Vec<PageRow>,
+    /// The duration of each row.
+    pub(super) durations: Vec<u64>,
     /// By field ordinal.
     pub(super) columns: Vec<FieldColumnBuffer>,
     /// The bytes of distinct values, and where to find them.
@@ -109,6 +115,7 @@ impl OpenPage {
         self.raw_length = 0;
         self.parts.clear();
         self.rows.clear();
+        self.durations.clear();
         self.bytes.clear();
         self.index.clear();
         for column in &mut self.columns {
@@ -137,6 +144,7 @@ fn intern_value(
     let is_value = |number: u32| bytes_equal(column.value(bytes, number), value);
     // Consecutive values are often equal.
     if let Some(&last) = column.numbers.last()
+        && last < SHARED
         && is_value(last)
     {
         return last;

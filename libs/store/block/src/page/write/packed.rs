@@ -23,10 +23,15 @@ impl PackedPages {
         Ok(PackedPages { level, codes, text: None, bytes: Vec::new(), ends: Vec::new() })
     }
 
-    /// Lets the text of all pages refer to `text`.
-    pub(super) fn set_common_text(&mut self, text: &[u8]) -> Result<(), BlockError> {
-        let compressor = zstd::bulk::Compressor::with_dictionary(self.level, text);
-        self.text = Some(compressor.map_err(BlockError::engine("starting a compressor"))?);
+    /// Lets the codes and the text of all pages refer to a dictionary each.
+    pub(super) fn set_dictionaries(
+        &mut self,
+        [codes, text]: &[Vec<u8>; 2],
+    ) -> Result<(), BlockError> {
+        let failed = BlockError::engine("starting a compressor");
+        self.codes.set_dictionary(self.level, codes).map_err(&failed)?;
+        self.text =
+            Some(zstd::bulk::Compressor::with_dictionary(self.level, text).map_err(failed)?);
         Ok(())
     }
 

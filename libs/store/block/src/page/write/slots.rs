@@ -2,8 +2,7 @@
 
 use std::ops::Range;
 
-use super::open_page::{FieldColumnBuffer, OpenPage};
-use crate::encoding::codec::to_u32;
+use super::open_page::{FieldColumnBuffer, OpenPage, SHARED};
 use crate::page::shapes::SpanShapes;
 use crate::page::value_dictionary::{ValueDictionaryWriter, value_hash};
 use crate::page::values::SmallDictionary;
@@ -75,6 +74,8 @@ fn positions(slots: &[u32], ends: &[u32]) -> impl Iterator<Item = usize> {
 #[derive(Debug, Default)]
 pub(super) struct DistinctValues {
     pub(super) hashes: Vec<u64>,
+    /// The ordinals of those that the value dictionary had when they were counted.
+    ordinals: Vec<Option<u32>>,
     /// For a column of numbers: the distinct ones, and the position of each value among them.
     ints: (Vec<i64>, Vec<u32>),
 }
@@ -99,19 +100,29 @@ impl DistinctValues {
             }
             FieldColumnBuffer::Ints(_) | FieldColumnBuffer::Empty => 0,
         };
+        if distinct == 0 {
+            return values;
+        }
         // The number of traces with each value, and the last of them.
         let mut traces = vec![(0u8, usize::MAX); distinct];
         let of_slots = positions(slots.of_field(field), &slots.trace_ends);
         for (number, trace) in values.numbers(page, field).iter().zip(of_slots) {
-            let (count, last) = &mut traces[*number as usize];
-            *count = count.saturating_add(u8::from(std::mem::replace(last, trace) != trace));
+            if *number < SHARED {
+                let (count, last) = &mut traces[*number as usize];
+                *count = count.saturating_add(u8::from(std::mem::replace(last, trace) != trace));
+            }
         }
         let count = |(number, (traces, _))| {
-            let hash = values.with_bytes(page, field, number, |bytes| value_hash(field, bytes));
-            dictionary.count(hash, traces);
-            hash
+            values.with_bytes(page, field, number, |bytes| {
+                let hash = value_hash(field, bytes);
+                let ordinal = dictionary.find(field, hash, bytes);
+                if ordinal.is_none() {
+                    dictionary.count(hash, traces);
+                }
+                (hash, ordinal)
+            })
         };
-        values.hashes = (0..).zip(traces).map(count).collect();
+        (values.hashes, values.ordinals) = (0..).zip(traces).map(count).collect();
         values
     }
 
@@ -148,10 +159,11 @@ impl DistinctValues {
         if !is_constant && !self.ints.0.is_empty() {
             return Vec::new();
         }
-        let share = |(number, hash): (usize, &u64)| {
-            let number = to_u32(number);
-            self.with_bytes(page, field, number, |bytes| dictionary.share(field, *hash, bytes))
+        let share = |(number, (hash, known)): (u32, (&u64, &Option<u32>))| {
+            // Another page of the sample may have added it since.
+            let share = |bytes: &[u8]| dictionary.share(field, *hash, bytes);
+            known.or_else(|| self.with_bytes(page, field, number, share))
         };
-        self.hashes.iter().enumerate().map(share).collect()
+        (0..).zip(self.hashes.iter().zip(&self.ordinals)).map(share).collect()
     }
 }

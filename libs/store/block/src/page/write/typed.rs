@@ -6,11 +6,12 @@
 use clew_model::wire::put_varint;
 
 use super::constant_fields::choose_constant_fields;
-use super::open_page::{FieldColumnBuffer, OpenPage};
+use super::open_page::{FieldColumnBuffer, OpenPage, SHARED, StringColumnBuffer};
 use super::packed::PackedPages;
 use super::slots::{DistinctValues, PageSlots};
-use crate::encoding::codec::put_bytes;
+use crate::encoding::codec::{put_bytes, to_u32};
 use crate::error::BlockError;
+use crate::page::event_times::EventClock;
 use crate::page::open_values::ValueCode;
 use crate::page::shapes::SpanShapes;
 use crate::page::types::{OPEN, SpanType, SpanTypesBuilder};
@@ -20,8 +21,12 @@ use crate::page::values::{PageStreams, write_own_strings, write_varying_ints};
 /// The sample ends with the page that brings it to this size as OTLP.
 const SAMPLE_BYTES: usize = 8 << 20;
 
-/// The most text of the sample that later pages can refer to.
+/// The most codes and text of the sample that later pages can refer to.
+const COMMON_CODES_BYTES: usize = 32 << 10;
 const COMMON_TEXT_BYTES: usize = 128 << 10;
+
+/// By field, the ordinal that each distinct value of a page has in the value dictionary.
+pub(super) type SharedOrdinals = Vec<Vec<Option<u32>>>;
 
 /// A page whose values have been counted.
 pub(super) struct CountedPage {
@@ -38,8 +43,8 @@ pub(super) struct TypedEncoder {
     constant_fields: Option<Vec<bool>>,
     /// The type of each row of the block so far.
     row_types: Vec<u32>,
-    /// The zstd dictionary of the pages' text.
-    common_text: Vec<u8>,
+    /// The zstd dictionaries of the pages' codes and text.
+    common: [Vec<u8>; 2],
     streams: PageStreams,
 }
 
@@ -50,21 +55,30 @@ impl TypedEncoder {
             sample: Vec::new(),
             constant_fields: None,
             row_types: Vec::new(),
-            common_text: Vec::new(),
+            common: Default::default(),
             streams: PageStreams::default(),
         }
     }
 
-    /// Takes the next page. It leaves an empty one, or the same for reuse.
+    /// Takes the next page. It leaves an empty one, or the same for reuse. Returns nothing for a page of
+    /// the sample.
     pub(super) fn add(
         &mut self,
         open: &mut OpenPage,
         shapes: &SpanShapes,
         dictionary: &mut ValueDictionaryWriter,
         out: &mut PackedPages,
-    ) -> Result<(), BlockError> {
-        let (page, constant) = (std::mem::take(open), self.constant_fields.as_deref());
+    ) -> Result<SharedOrdinals, BlockError> {
+        let (mut page, constant) = (std::mem::take(open), self.constant_fields.as_deref());
         let slots = PageSlots::new(&page, shapes);
+        if let Some(field) = shapes.event_time_field()
+            && let Some(FieldColumnBuffer::Ints(times)) = page.columns.get_mut(field as usize)
+        {
+            let mut clock = EventClock::default();
+            for (time, row) in times.iter_mut().zip(slots.rows(field)) {
+                *time = clock.encode(to_u32(row), page.durations[row], *time);
+            }
+        }
         let count = |(field, column): (u32, &FieldColumnBuffer)| {
             let may_be_constant = constant.is_none_or(|fields| is_constant(fields, field));
             // Counting IDs would take longer than counting all other values.
@@ -76,20 +90,28 @@ impl TypedEncoder {
         let values = (0..).zip(&page.columns).map(count).collect();
         let counted = CountedPage { page, slots, values };
         if constant.is_some() {
-            self.encode(&counted, dictionary);
+            let shared = self.encode(&counted, dictionary);
             *open = counted.page;
-            return out.push(&self.streams);
+            out.push(&self.streams)?;
+            return Ok(shared);
         }
         self.sample.push(counted);
         if self.sample.iter().map(|counted| counted.page.raw_length).sum::<usize>() < SAMPLE_BYTES {
-            return Ok(());
+            return Ok(Vec::new());
         }
         let pages = self.encode_sample(shapes, dictionary);
         // zstd would take a dictionary that begins with its magic number for one of its own.
-        self.common_text.push(0);
-        self.common_text.extend(pages.iter().flat_map(|page| &page.text).take(COMMON_TEXT_BYTES));
-        out.set_common_text(&self.common_text)?;
-        pages.iter().try_for_each(|page| out.push(page))
+        let dictionary = |stream: fn(&PageStreams) -> &[u8], length| {
+            let sample = pages.iter().flat_map(|page| stream(page)).take(length);
+            Vec::from_iter([&0].into_iter().chain(sample).copied())
+        };
+        self.common = [
+            dictionary(|streams| &streams.codes, COMMON_CODES_BYTES),
+            dictionary(|streams| &streams.text, COMMON_TEXT_BYTES),
+        ];
+        out.set_dictionaries(&self.common)?;
+        pages.iter().try_for_each(|page| out.push(page))?;
+        Ok(Vec::new())
     }
 
     fn encode_sample(
@@ -107,17 +129,22 @@ impl TypedEncoder {
     }
 
     /// Writes a page to `self.streams`.
-    fn encode(&mut self, counted: &CountedPage, dictionary: &mut ValueDictionaryWriter) {
+    fn encode(
+        &mut self,
+        counted: &CountedPage,
+        dictionary: &mut ValueDictionaryWriter,
+    ) -> SharedOrdinals {
         let CountedPage { page, slots: layout, values } = counted;
         let (mut slots, mut shared) = (vec![OPEN; layout.len()], Vec::with_capacity(values.len()));
         let constant = self.constant_fields.as_deref().unwrap_or_default();
         for (field, values) in (0..).zip(values) {
             let is_constant = is_constant(constant, field);
             let ordinals = values.share(page, field, is_constant, dictionary);
-            if is_constant && !ordinals.is_empty() {
+            if is_constant {
                 for (slot, number) in layout.of_field(field).iter().zip(values.numbers(page, field))
                 {
-                    slots[*slot as usize] = ordinals[*number as usize].map_or(OPEN, |at| at + 1);
+                    slots[*slot as usize] =
+                        shared_ordinal(&ordinals, *number).map_or(OPEN, |at| at + 1);
                 }
             }
             shared.push(ordinals);
@@ -144,22 +171,25 @@ impl TypedEncoder {
         );
         page.parts.iter().for_each(|part| put_varint(&mut out.codes, part.rows.len() as u64));
         self.row_types[first_row..].iter().for_each(|it| put_varint(&mut out.codes, (*it).into()));
-        for ((field, column), mut shared) in (0..).zip(&page.columns).zip(shared) {
+        for ((field, column), shared) in (0..).zip(&page.columns).zip(&shared) {
+            if column.len() == 0 {
+                continue;
+            }
             let is_open = layout.of_field(field).iter().map(|slot| slots[*slot as usize] == OPEN);
             match column {
                 FieldColumnBuffer::Empty => {}
                 FieldColumnBuffer::Ints(values) => write_varying_ints(&keep(values, is_open), out),
                 FieldColumnBuffer::Bytes(column) => {
-                    shared.resize(column.distinct.len(), None);
-                    let value = |number| column.value(&page.bytes, number);
-                    write_open_strings(&keep(&column.numbers, is_open), &shared, value, out);
+                    let numbers = keep(&column.numbers, is_open);
+                    write_open_strings(&numbers, (column, &page.bytes), shared, out);
                 }
             }
         }
+        shared
     }
 
-    /// Writes the pages that are still held back. Returns the value dictionary with the types and the common
-    /// text, and the type of each row.
+    /// Writes the pages that are still held back. Returns the value dictionary with the types and the zstd
+    /// dictionaries, and the type of each row.
     pub(super) fn finish(
         mut self,
         shapes: &SpanShapes,
@@ -169,7 +199,7 @@ impl TypedEncoder {
         self.encode_sample(shapes, &mut dictionary).iter().try_for_each(|page| out.push(page))?;
         let mut section = dictionary.finish();
         self.types.types().write(&mut section);
-        put_bytes(&mut section, &self.common_text);
+        self.common.iter().for_each(|dictionary| put_bytes(&mut section, dictionary));
         Ok((ValueDictionary::pack(&section)?, self.row_types))
     }
 }
@@ -183,27 +213,34 @@ fn keep<T: Copy>(values: &[T], is_kept: impl Iterator<Item = bool>) -> Vec<T> {
     values.iter().zip(is_kept).filter_map(|(value, is_kept)| is_kept.then_some(*value)).collect()
 }
 
-/// `numbers` refer to the distinct values of the page, and `shared` has their ordinals in the value
-/// dictionary.
-fn write_open_strings<'v>(
+/// The ordinal in the value dictionary of a value that has `number` in its column. `shared` has those of the
+/// distinct values, unless they were not counted.
+#[inline]
+fn shared_ordinal(shared: &[Option<u32>], number: u32) -> Option<u32> {
+    number.checked_sub(SHARED).or_else(|| *shared.get(number as usize)?)
+}
+
+/// Writes some `numbers` of a column, whose values are in the page's buffer.
+fn write_open_strings(
     numbers: &[u32],
+    (column, bytes): (&StringColumnBuffer, &[u8]),
     shared: &[Option<u32>],
-    value: impl Fn(u32) -> &'v [u8],
     out: &mut PageStreams,
 ) {
     if numbers.is_empty() {
         return;
     }
-    let (mut own, mut positions) = (Vec::new(), vec![None; shared.len()]);
+    let (mut own, mut positions) = (Vec::new(), vec![None; column.distinct.len()]);
     let (mut codes, mut before, mut new) = (Vec::with_capacity(numbers.len()), None, 0u32);
     for &number in numbers {
-        let code = match (shared[number as usize], &mut positions[number as usize]) {
+        let number = shared_ordinal(shared, number).map_or(number, |ordinal| SHARED | ordinal);
+        let code = match positions.get_mut(number as usize) {
             _ if before == Some(number) => ValueCode::Same,
-            (Some(ordinal), _) => ValueCode::Shared(ordinal),
-            (None, Some(position)) => ValueCode::Earlier(new - 1 - *position),
-            (None, position) => {
+            None => ValueCode::Shared(number - SHARED),
+            Some(Some(position)) => ValueCode::Earlier(new - 1 - *position),
+            Some(position) => {
                 (*position, new) = (Some(new), new + 1);
-                own.push(value(number));
+                own.push(column.value(bytes, number));
                 ValueCode::New
             }
         };
