@@ -17,6 +17,9 @@ export async function bundle() {
     minify: true,
     format: 'esm',
     splitting: true,
+    // esbuild makes a file for each set of pages that share some code. If all of them import the whole
+    // first page, which has been loaded anyway, its code stays in one file.
+    inject: ['src/main.tsx'],
     chunkNames: '[name]-[hash]',
     target: 'es2022',
     jsx: 'automatic',

@@ -1,18 +1,14 @@
 // The boards of the tenant, as a card on Home and on the page of boards.
 import type { ComponentChildren } from 'preact';
-import { json } from '../api.ts';
+import { loadDocuments } from '../documents/documents.ts';
 import { maxAge } from '../freshness.ts';
-import type { Board, DocumentsResponse } from '../generated/api.ts';
+import type { Board } from '../generated/api.ts';
 import { useLoad } from '../load.ts';
 import { href } from '../route.ts';
 import { Card } from '../shell/components.tsx';
 
 export function BoardList({ actions }: { actions: ComponentChildren }) {
-  // Importing `documents.ts` would add a file to the first page.
-  const { value: listed, error } = useLoad('boards', signal =>
-    json<DocumentsResponse>('api/documents', { kind: 'board', max_age: maxAge() }, { signal }),
-  );
-  const value = listed?.documents;
+  const { value, error } = useLoad('boards', signal => loadDocuments('board', signal, { max_age: maxAge() }));
   return (
     <Card title="Boards" actions={actions}>
       {error && <p class="faint">They cannot be listed: {error.message}</p>}
