@@ -1,6 +1,7 @@
 // One board. Its panels share the range and the scope.
 import { once, useAction } from '../action.ts';
 import { loadDocument, type StoredDocument, saveDocument } from '../documents/documents.ts';
+import { KeepButtons } from '../documents/keep.tsx';
 import { Versions } from '../documents/versions.tsx';
 import { refreshInBackground } from '../freshness.ts';
 import type { Board, BoardPanel } from '../generated/api.ts';
@@ -62,7 +63,7 @@ function BoardView({ stored: { name, content: board, etag } }: { stored: StoredD
     ) : (
       <>
         <a href={href('search', { q: panel.query })}>Open</a>
-        <a href={href('alerts', { new: panel.query })}>Alert on this</a>
+        <KeepButtons query={panel.query} />
       </>
     );
   };

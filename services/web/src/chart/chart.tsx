@@ -2,13 +2,14 @@
 import { type ReadonlySignal, useSignal } from '@preact/signals';
 import type { ComponentChildren } from 'preact';
 import { useEffect, useMemo, useRef } from 'preact/hooks';
+import { KeepButtons, type KeptQuery } from '../documents/keep.tsx';
 import { useChartMarkers } from '../markers/markers.ts';
 import { setRange } from '../route.ts';
 import { dark, zone } from '../settings.ts';
 import { fixedRange, partsOf } from '../time.ts';
 import { axisLabel } from './axis.ts';
 import { isLogarithmic, offset } from './options.tsx';
-import { type Annotations, MARKER_ROW_HEIGHT, MARKER_ROWS, Overlay } from './overlay.tsx';
+import { type Annotations, heightOfLabels, Overlay } from './overlay.tsx';
 import type { Cursor, Layout, Line } from './plot.ts';
 import { useSize } from './size.ts';
 
@@ -30,6 +31,8 @@ interface Props extends Annotations {
   legend?: boolean;
   /** The service that it is about, if it is only one. */
   service?: string | undefined;
+  /** What *Save* and *Alert on this* keep. Leave it out only if the page offers them beside the chart. */
+  kept?: KeptQuery | undefined;
 }
 
 const TOOLTIP_LINES_MAX = 8;
@@ -45,12 +48,12 @@ export function Chart(props: Props) {
     height = 170,
     legend = current.length > 1,
     service,
+    kept,
     markers: given,
     ...annotations
   } = props;
   const { baseline } = annotations;
-  // A chart that comes with markers has chosen the releases that concern it.
-  const markers = [...(given ?? []), ...useChartMarkers(times, service, given === undefined)];
+  const markers = useChartMarkers(times[0], times.at(-1), service, given);
   const period = offset.value?.label.toLowerCase();
   const lines = useMemo(
     () => [
@@ -67,7 +70,7 @@ export function Chart(props: Props) {
   const layout = useSignal<Layout | undefined>(undefined);
   const cursor = useSignal<Cursor | undefined>(undefined);
   const failed = useSignal(false);
-  const top = Math.max(8, Math.min(markers.length, MARKER_ROWS) * MARKER_ROW_HEIGHT);
+  const top = Math.max(8, heightOfLabels(markers));
   const include = [isLogarithmic.value ? 0 : least, baseline?.value ?? 0];
   useEffect(() => {
     if (width === 0) return;
@@ -139,6 +142,7 @@ export function Chart(props: Props) {
           )}
         </ul>
       )}
+      {kept && <KeepButtons {...kept} />}
     </figure>
   );
 }

@@ -36,9 +36,13 @@ export interface Annotations {
   exemplars?: Exemplar[] | undefined;
 }
 
-export const MARKER_ROW_HEIGHT = 17;
-export const MARKER_ROWS = 2;
+const MARKER_ROW_HEIGHT = 17;
+const MARKER_ROWS = 2;
 const LABEL_WIDTH_MAX = 180;
+
+/** The room that markers need above the plot area. */
+export const heightOfLabels = (markers: Marker[]) =>
+  Math.min(markers.length, MARKER_ROWS) * MARKER_ROW_HEIGHT;
 
 interface Props extends Annotations {
   layout: Layout;

@@ -9,17 +9,26 @@ import { Alert } from '../shell/notices.tsx';
 import { Popover } from '../shell/popover.tsx';
 import { filledFields, loadDocument, loadDocuments, saveDocument } from './documents.ts';
 
-/** `scope` has the environment and the namespace of an alert rule, if these are not the viewer's. */
-export function KeepButtons({ query, scope }: { query: string; scope?: Query }) {
+export interface KeptQuery {
+  query: string;
+  /** The environment and the namespace of an alert rule, if these are not the viewer's. */
+  scope?: Query;
+  /** What the query measures, if TraceQL cannot express the chart beside it. */
+  substitute?: string;
+}
+
+export function KeepButtons({ query, scope, substitute }: KeptQuery) {
   const savedTo = useSignal<{ board: string; query: string } | undefined>(undefined);
   const board = savedTo.value?.query === query ? savedTo.value.board : undefined;
   return (
     <div class="toolbar keep-buttons">
       {board && <a href={href(`boards/${encodeURIComponent(board)}`)}>Saved to {board}</a>}
+      {substitute && <span class="faint">{substitute}:</span>}
       <Popover class="small" label="Save" title="Save to a board">
         {close => (
           <SaveForm
             query={query}
+            title={substitute}
             onSaved={name => {
               savedTo.value = { board: name, query };
               close();
@@ -32,7 +41,13 @@ export function KeepButtons({ query, scope }: { query: string; scope?: Query }) 
   );
 }
 
-function SaveForm({ query, onSaved }: { query: string; onSaved: (board: string) => void }) {
+interface SaveFormProps {
+  query: string;
+  title: string | undefined;
+  onSaved: (board: string) => void;
+}
+
+function SaveForm({ query, title: suggested, onSaved }: SaveFormProps) {
   const { run, isBusy, problem } = useAction();
   const boards = useLoad('boards', signal => loadDocuments('board', signal)).value ?? [];
   const save = async ({ board = '', title = '' }: Record<string, string>) => {
@@ -49,9 +64,10 @@ function SaveForm({ query, onSaved }: { query: string; onSaved: (board: string) 
         run(() => save(fields));
       }}
     >
+      <code class="keep-query">{query}</code>
       <label>
         Title
-        <input type="text" name="title" required pattern=".*\S.*" />
+        <input type="text" name="title" defaultValue={suggested} required pattern=".*\S.*" />
       </label>
       <label>
         Board, new or existing

@@ -2,10 +2,18 @@
 import { useMemo } from 'preact/hooks';
 import { Chart } from '../chart/chart.tsx';
 import { alignEarlier, useEarlier } from '../chart/options.tsx';
+import type { KeptQuery } from '../documents/keep.tsx';
+import { keptSpans } from '../documents/queries.ts';
 import type { ErrorGroupSummary, ErrorsResponse } from '../generated/api.ts';
+import { figureIn, NONE } from '../route.ts';
 import { Failure, Lacking } from '../shell/notices.tsx';
 import { countComplete, duration, short } from '../time.ts';
+import { narrow } from '../traceql/conditions.ts';
+import { ofService, pipe } from '../traceql/syntax.ts';
 import { filterInAddress, loadErrorGroups } from './groups.ts';
+
+const COUNT = 'count_over_time()';
+const KEPT_GROUPS_MAX = 5;
 
 const rangeOf = ({ start, end }: ErrorsResponse) => ({ from: Date.parse(start), to: Date.parse(end) });
 
@@ -19,6 +27,18 @@ function stepsOf(found: ErrorsResponse, only: ErrorGroupSummary | undefined) {
   );
   const counts = starts.map((_, at) => groups.reduce((sum, { series }) => sum + (series[at] ?? 0), 0));
   return { starts, ends: starts.map(start => start + step), counts };
+}
+
+/** TraceQL cannot tell where a failure began, so it is exact only for the spans of a group. */
+function keptQuery(found: ErrorsResponse, group: ErrorGroupSummary | undefined): KeptQuery {
+  if (group) return keptSpans(group.spans ?? figureIn(found, group.query), COUNT);
+  const { service, peer, q = '' } = filterInAddress();
+  if (peer) {
+    const groups = found.groups.slice(0, KEPT_GROUPS_MAX).map(({ query }) => `(${query})`);
+    return { query: pipe(groups.join(' || '), COUNT), substitute: 'Failed spans of the first groups' };
+  }
+  const own = service ? [ofService(service === NONE ? '' : service)] : [];
+  return { query: pipe(narrow(q, 'status = error', ...own), COUNT), substitute: 'Failed spans' };
 }
 
 interface Props {
@@ -61,6 +81,7 @@ export function FailureChart({ found, group, height }: Props) {
         show={short}
         least={4}
         height={height}
+        kept={keptQuery(found, group)}
       />
       {error && <Failure error={error} />}
       <Lacking of={before} />

@@ -18,11 +18,11 @@ export async function loadMarkers(range: Span, signal: AbortSignal): Promise<Mar
 const NEVER = new AbortController().signal;
 let shared: { key: string; found: Promise<Marker[]> } | undefined;
 
-async function loadForCharts(range: Span, service: string | undefined, withReleases: boolean) {
+async function loadForCharts(range: Span, service: string | undefined) {
   // A chart is worth showing without them.
   const [markers, changes] = await Promise.all([
     loadMarkers(range, NEVER).catch(() => []),
-    withReleases ? loadReleases({}, range, NEVER).catch(() => undefined) : undefined,
+    service === undefined ? loadReleases({}, range, NEVER).catch(() => undefined) : undefined,
   ]);
   const own = markers.filter(each => !service || !each.service || each.service === service);
   const releases = (changes?.releases ?? []).filter(({ since }) => Date.parse(since) >= range.from);
@@ -37,20 +37,25 @@ async function loadForCharts(range: Span, service: string | undefined, withRelea
   ];
 }
 
-/** `times` are those of a chart, in seconds. With a `service`, the markers of others are left out. */
+/**
+ * The markers and releases between two times in seconds, and those that are `given`. With a `service`, those
+ * of other services are left out, and `given` has its releases.
+ */
 export function useChartMarkers(
-  times: number[],
-  service: string | undefined,
-  withReleases: boolean,
+  first: number | undefined,
+  last: number | undefined,
+  service?: string,
+  given: Marker[] = [],
 ): Marker[] {
-  const [first, last] = [times[0], times.at(-1)];
   const scope = [tenant.value, environment.value, namespace.value];
-  const key = JSON.stringify([first, last, service, withReleases, scope, refreshed.value]);
+  const key = JSON.stringify([first, last, service, scope, refreshed.value]);
   const load = async () => {
     if (first === undefined || last === undefined || last <= first) return [];
     const range = { from: first * 1e3, to: last * 1e3 };
-    if (shared?.key !== key) shared = { key, found: loadForCharts(range, service, withReleases) };
+    if (shared?.key !== key) shared = { key, found: loadForCharts(range, service) };
     return shared.found;
   };
-  return useLoad(key, load, { refresh: false }).value ?? [];
+  const found = useLoad(key, load, { refresh: false }).value ?? [];
+  const isGiven = ({ kind, label }: Marker) => given.some(each => each.kind === kind && each.label === label);
+  return [...given, ...found.filter(marker => !isGiven(marker))];
 }

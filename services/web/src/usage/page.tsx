@@ -11,6 +11,7 @@ import { dark } from '../settings.ts';
 import { Button, Card, Datalist, PageHeader, ServiceName, SkeletonCard, Stat } from '../shell/components.tsx';
 import { EmptyCard, Failure, Lacking, Warning } from '../shell/notices.tsx';
 import { bytes, countComplete, exactCount, short } from '../time.ts';
+import { ofService, SERVICE_FIELD } from '../traceql/syntax.ts';
 import { Findings } from './findings.tsx';
 import { Stored } from './stored.tsx';
 import { UsageTable } from './table.tsx';
@@ -62,7 +63,7 @@ export function UsagePage() {
       )}
       {found && found.services_total > 0 && (
         <>
-          <Overview found={found} />
+          <Overview found={found} service={service} />
           <Stored found={found} />
           <Tables found={found} />
           <Findings found={found} />
@@ -72,7 +73,7 @@ export function UsagePage() {
   );
 }
 
-function Overview({ found }: { found: UsageResponse }) {
+function Overview({ found, service }: { found: UsageResponse; service: string }) {
   const chart = useMemo(() => {
     const [borders, largest] = [bordersOf(found), found.services.slice(0, LINES_MAX)];
     const lines = largest.map((each, at) => ({
@@ -87,6 +88,8 @@ function Overview({ found }: { found: UsageResponse }) {
       complete: countComplete(borders.slice(1), 0),
     };
   }, [found, dark.value]);
+  const spans = service ? `{ ${ofService(service === NONE ? '' : service)} }` : '{ }';
+  const kept = { query: `${spans} | rate() by (${SERVICE_FIELD})`, substitute: 'Spans per second' };
   const [trend, faults] = [changeOf(found), found.findings_total];
   const show = (
     <Button class="small" onClick={() => document.querySelector('.usage-findings')?.scrollIntoView()}>
@@ -114,7 +117,7 @@ function Overview({ found }: { found: UsageResponse }) {
           tone={faults ? 'warn' : 'neutral'}
         />
       </div>
-      <Chart title="Bytes per second" {...chart} show={short} least={10} />
+      <Chart title="Bytes per second" {...chart} show={short} least={10} kept={kept} />
     </Card>
   );
 }
