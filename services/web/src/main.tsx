@@ -40,6 +40,7 @@ const IncidentsPage = lazy(async () => (await import('./incidents/page.tsx')).In
 const ServicePage = lazy(async () => (await import('./service/page.tsx')).ServicePage);
 const MapPage = lazy(async () => (await import('./map/page.tsx')).MapPage);
 const PinsPage = lazy(async () => (await import('./pins/page.tsx')).PinsPage);
+const ReleaseCheckPage = lazy(async () => (await import('./releases/page.tsx')).ReleaseCheckPage);
 const SamplingPage = lazy(async () => (await import('./sampling/page.tsx')).SamplingPage);
 const SearchPage = lazy(async () => (await import('./search/page.tsx')).SearchPage);
 const SlosPage = lazy(async () => (await import('./slos/page.tsx')).SlosPage);
@@ -61,6 +62,7 @@ const PAGES: Page[] = [
   { path: 'compare', title: 'Compare', view: ComparePage, listed: false, ranged: false },
   { path: 'import', title: 'Import', view: ImportPage, listed: false, ranged: false },
   { path: 'pins', title: 'Pins', view: PinsPage, listed: false, ranged: false },
+  { path: 'release-check', title: 'Release check', view: ReleaseCheckPage, listed: false, ranged: true },
   { path: 'sampling', title: 'Sampling', view: SamplingPage, listed: false, ranged: true },
   { path: 'trace', title: 'Trace', view: TracePage, listed: false, ranged: false },
   { path: 'service', title: 'Service', view: ServicePage, listed: false, ranged: true },

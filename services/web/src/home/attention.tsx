@@ -229,7 +229,14 @@ export function RecentReleases({ range }: { range: Span }) {
       </Item>
     );
   });
+  const action = <a href={href('release-check')}>Check a version</a>;
   return (
-    <ListCard title="Recent releases" load={load} items={items} none="No releases in this time range." />
+    <ListCard
+      title="Recent releases"
+      load={load}
+      items={items}
+      none="No releases in this time range."
+      action={action}
+    />
   );
 }

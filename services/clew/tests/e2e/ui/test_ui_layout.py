@@ -76,6 +76,7 @@ def test_every_page_fits(clew: Callable[..., Clew], use: Callable[..., Any], sys
         "compare": f"compare/{loop}/{late}",
         "slos": "slos",
         "slo": "slos/checkout?service=orders",
+        "release-check": "release-check?service=orders&version=2",
         "usage": "usage",
         "sampling": "sampling",
         "pins": "pins",

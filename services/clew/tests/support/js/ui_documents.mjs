@@ -25,7 +25,7 @@ await run({
     ]) {
       await search(page, query);
       await settle(page);
-      await page.getByTitle('Save to a board').click();
+      await page.getByTitle('Save to a board').first().click();
       await page.getByLabel('Title', { exact: true }).fill(title);
       await page.getByLabel('Board, new or existing').fill(data.name);
       await button(page, 'Add to the board').click();
@@ -53,7 +53,7 @@ await run({
   async alert(page) {
     const field = name => page.getByLabel(name, { exact: true });
     await search(page, '{ status = error }');
-    await link(page, 'Alert on this').click();
+    await link(page, 'Alert on this').first().click();
     await field('Name').fill(data.name);
     assert.equal(await field('Query').inputValue(), '{ status = error } | count_over_time() > 0');
     await field('Window').fill('1h');
