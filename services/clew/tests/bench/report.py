@@ -81,6 +81,7 @@ def list_unpublished(profile: str) -> dict[str, list[str]]:
         "refresh": script("refresh_cost.py"),
         "long-run": script("long_run.py", "--minio=.ci/conda minio:minio-server=2025.01"),
         "watch": script("watch_cost.py"),
+        "alert-rules": script("rule_cost.py"),
         "incident-drill": [
             "env", "THOROUGH=1", *(f"{name}={os.environ.get(name, size)}" for name, size in drill_size.items()),
             sys.executable, "-m", "pytest", "-qs", str(BENCH.parent / "deploy/monitoring/test_incident_drill.py")],
