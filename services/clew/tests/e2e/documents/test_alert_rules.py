@@ -1,5 +1,8 @@
 """Alert rules fire for the series of their queries, and receivers hear of it once."""
 
+import json
+
+from assistant import Assistant
 from cluster import Cluster, wait_until
 from harness import Clew, Json, Start, run_checked
 from json_requests import send
@@ -100,6 +103,48 @@ def test_a_mute_holds_an_alert_back_until_it_is_removed(clew: Start) -> None:
         assert not events(proxy, "muted")
         assert send(server, "DELETE", f"/api/mutes/{mute['id']}").status == 204
         wait_until(lambda: events(proxy, "muted"), "the alert after the mute")
+
+
+def test_an_alert_outlasts_failed_evaluations_and_a_restart(clew: Start) -> None:
+    with Proxy("", ACCEPT) as proxy:
+        server = clew(f"querier.incidents.webhook_url={proxy.url}", "querier.query.series_max=1")
+
+        def wait_for_round(name: str) -> None:
+            put(server, name)
+            wait_until(lambda: events(proxy, name), f"the alert {name}")
+
+        send_failures(server)
+        wait_for_round("failures")
+        # Now both regions pass the threshold, which is a series too many.
+        put(server, "failures", f"{FAILURES} > 1")
+        wait_for_round("before")
+        [rule] = server.get_json("/api/alert-rules", name="failures")["rules"]
+        assert rule["state"] == "firing" and "series_max" in rule["problem"], rule
+        assert "series_max" in Assistant(server, server.headers, prefix="").text("documents", {}, is_error=False)
+        server.kill9()
+        server.start()
+        wait_for_round("after")
+        assert [of["event"] for of in events(proxy, "failures")] == ["rule_firing"]
+        put(server, "failures", f"{FAILURES} > 8")
+        wait_until(lambda: events(proxy, "failures")[-1]["event"] == "rule_resolved", "the end of the alert")
+
+
+def test_texts_of_rules_and_spans_are_no_markup_in_slack_or_in_annotations(clew: Start) -> None:
+    markup = "<!channel> [pay](https://a.example)"
+    with Proxy("", ACCEPT) as slack, Proxy("", ACCEPT) as alertmanager:
+        receivers = [{"name": "chat", "slack_url": slack.url}, {"name": "pager", "alertmanagers": [alertmanager.url]}]
+        server = clew(f"querier.incidents.receivers={json.dumps(receivers)}")
+        hour = Hour(server)
+        hour.add("shop", minute=55, status=2, region=markup)
+        hour.send()
+        put(server, "%3C!here%3E", f"{FAILURES} > 0", description=markup, owner="<!everyone>")
+        message = json.dumps(wait_until(slack.bodies, "a message")[0])
+        [alert] = wait_until(lambda: [of for body in alertmanager.bodies() for of in body], "an alert")[:1]
+        assert alert["labels"]["span_region"] == markup
+        annotations = json.dumps(alert["annotations"])
+        for text in (message, annotations):
+            assert "channel" in text and "<!" not in text and "https://a.example" not in text, text
+        assert "](" not in annotations
 
 
 def test_a_receiver_hears_of_an_alert_once_although_the_notifier_dies(clew: Start) -> None:

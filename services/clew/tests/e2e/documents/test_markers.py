@@ -1,5 +1,6 @@
 """Markers show beside what happened after them, and notes in the reports of incidents."""
 
+from assistant import Assistant
 from cluster import wait_until
 from harness import Clew, Start, run_checked
 from json_requests import send
@@ -36,6 +37,11 @@ def test_a_diagnosis_and_an_incident_show_markers_and_notes(clew: Start) -> None
     diagnosis = run("diagnose", f"--start={orders.time(53)}", f"--end={orders.time(59)}")
     assert "Flag of orders by ci: new checkout" in diagnosis
     assert "long before" not in diagnosis and "rolled" not in diagnosis
+
+    assistant = Assistant(server, server.headers, prefix="")
+    assert "new checkout" in assistant.text("diagnose", {"start": orders.time(53), "end": orders.time(59)},
+                                            is_error=False)
+    assert "rolled" in assistant.text("incidents", {"id": incident["id"]}, is_error=False)
 
     timeline = server.get_json(f"/api/incidents/{incident['id']}")["timeline"]
     assert [entry["kind"] for entry in timeline if entry["kind"] in ("deploy", "flag", "note")] == ["flag", "note"]

@@ -7,7 +7,7 @@ import shutil
 import pytest
 
 from cluster import ClusterLedger, wait_until, when_complete
-from harness import run_checked, run_clew
+from harness import http, run_checked, run_clew
 from ledger import Ledger
 from separate_metastore import Apart, send
 
@@ -24,6 +24,10 @@ def test_all_disks_of_the_metastore_are_lost_and_a_backup_is_restored(apart):
     apart.flush()
     for text in ("first", "second"):
         run_checked("mark", text, "--name=a", f"--url={apart.nodes[0].url}")
+    documents = {"/api/boards/a": {"panels": [{"title": "All", "query": "{ }"}]},
+                 "/api/alert-rules/a": {"query": "{ } | rate() > 1"}}
+    for path, document in documents.items():
+        assert http("PUT", apart.nodes[0].url + path, json.dumps(document).encode()).status == 200
     backup = apart.clew("catalog", "backup")
     assert backup.returncode == 0, backup.stderr
     listed = json.loads(apart.with_bucket("catalog", "list", "--json").stdout)
@@ -45,6 +49,7 @@ def test_all_disks_of_the_metastore_are_lost_and_a_backup_is_restored(apart):
     apart.verify(ledger)
     history = run_checked("document", "history", "marker", "a", f"--url={apart.nodes[0].url}")
     assert "first" in history.stdout and "second" in history.stdout, history
+    assert {path: apart.nodes[0].get_json(path) for path in documents} == documents
     # A member that has the catalog does not take another one.
     again = apart.clew("catalog", "restore")
     assert again.returncode == 1 and "has a catalog" in again.stderr, again
