@@ -42,7 +42,8 @@ impl CatalogState {
         Ok(CommandOutcome::TenantSet)
     }
 
-    /// Pipelines add markers for ever, so a new one takes the place of its tenant's oldest.
+    /// Pipelines add markers for ever, so a new one takes the place of its tenant's oldest. Notes on
+    /// incidents only give way while they are the majority.
     fn make_room_for_document(&mut self, key: &DocumentKey) -> Result<(), CommandError> {
         let (limits, noun) = (key.kind.limits(), key.kind.noun());
         let own = || self.documents(Some(&key.tenant), key.kind);
@@ -53,7 +54,11 @@ impl CatalogState {
         } else {
             return Ok(());
         };
-        let replaceable = own().filter(|_| key.kind == DocumentKind::Marker);
+        // Within a JSON string, these quotes would be escaped.
+        let is_note = |marker: &&Document| marker.current.content.contains(r#""incident":"#);
+        let replaces_note = 2 * own().filter(is_note).count() > own().count();
+        let replaceable =
+            own().filter(|of| key.kind == DocumentKind::Marker && is_note(of) == replaces_note);
         let oldest = replaceable.min_by_key(|of| of.current.written_at).map(|of| of.key.clone());
         self.documents.remove(&oldest.ok_or_else(|| CommandError::full(&what, limit))?);
         Ok(())
@@ -162,5 +167,17 @@ mod tests {
             assert_eq!(state.documents(None, kind).count(), limit);
             assert_eq!(first(state, kind).key.name, oldest);
         }
+    }
+
+    #[test]
+    fn markers_and_notes_each_keep_half_of_the_room() {
+        let (state, limit) = (&mut catalog(9), Marker.limits().per_tenant);
+        let note = r#"{"text":"a","incident":"b"}"#;
+        assert!(set(state, Marker, "a note", note));
+        assert!((0..limit).all(|number| set(state, Marker, &format!("deploy {number}"), "{}")));
+        assert_eq!(first(state, Marker).key.name, "a note");
+        assert!((0..limit).all(|number| set(state, Marker, &format!("note {number}"), note)));
+        let deploys = state.documents(None, Marker).filter(|of| of.current.content == "{}");
+        assert_eq!(deploys.count(), limit / 2 - 1);
     }
 }
