@@ -1,7 +1,7 @@
 //! Takes the firing alerts of SLOs or of alert rules: finds their owners, mutes them, and passes them on
 //! to all receivers. It is used by the querier that holds the lease for these alerts.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use clew_analysis::services::list_services;
@@ -18,6 +18,9 @@ use super::open_alerts::OpenAlertStore;
 use crate::config::ReceiverConfig;
 use crate::ruler::Ruler;
 
+/// How long the services of a tenant's alerts are reused, unless another alert begins.
+const SERVICES_TTL: Duration = Duration::from_secs(60);
+
 pub(crate) struct AlertDispatcher<'a> {
     ruler: &'a Ruler,
     receivers: &'a [ReceiverConfig],
@@ -27,6 +30,8 @@ pub(crate) struct AlertDispatcher<'a> {
     /// On the monotonic clock.
     taken_over_at: Duration,
     firing: FiringAlerts,
+    /// The services of each tenant's alerts, and when they were read on the monotonic clock.
+    services: BTreeMap<TenantId, (Duration, BTreeSet<ServiceIdentity>)>,
     /// The firing pages that no receiver takes. Each is logged once.
     unrouted: BTreeSet<AlertLabels>,
 }
@@ -45,6 +50,7 @@ impl<'a> AlertDispatcher<'a> {
             open_alerts: OpenAlertStore::new(ruler, source),
             taken_over_at: Duration::ZERO,
             firing: FiringAlerts::new(),
+            services: BTreeMap::new(),
             unrouted: BTreeSet::new(),
         }
     }
@@ -144,7 +150,7 @@ impl<'a> AlertDispatcher<'a> {
 
     /// Finds the environments and owners of alerts, and mutes them. What cannot be read stays as in
     /// the last round.
-    async fn triage(&self, tenant: &TenantId, firing: &mut [FiringAlert]) {
+    async fn triage(&mut self, tenant: &TenantId, firing: &mut [FiringAlert]) {
         let (ruler, now) = (self.ruler, self.ruler.deps.clock.now_unix());
         let services = Box::pin(ruler.read(tenant, self.read_services(tenant, firing))).await.ok();
         let owners = match services.clone() {
@@ -196,16 +202,27 @@ impl<'a> AlertDispatcher<'a> {
 
     /// The services of the alerts. It reads a day, because their requests may have stopped.
     async fn read_services(
-        &self,
+        &mut self,
         tenant: &TenantId,
         firing: &[FiringAlert],
     ) -> Result<BTreeSet<ServiceIdentity>, ServiceError> {
         if firing.iter().all(|alert| alert.service.is_none()) {
             return Ok(BTreeSet::new());
         }
+        let now = self.ruler.deps.clock.monotonic();
+        self.services.retain(|_, (read_at, _)| now < *read_at + SERVICES_TTL);
+        let before = self.firing.get(tenant).map_or(&[][..], Vec::as_slice);
+        let before = BTreeSet::from_iter(before.iter().map(|alert| &alert.labels));
+        if let Some((_, services)) = self.services.get(tenant)
+            && firing.iter().all(|alert| before.contains(&alert.labels))
+        {
+            return Ok(services.clone());
+        }
+        self.services.remove(tenant);
         let reader = self.ruler.reader(tenant);
         let mut services = Box::pin(list_services(reader, self.ruler.last_day())).await?.value;
         services.retain(|service| firing.iter().any(|alert| alert.is_about(service)));
+        self.services.insert(tenant.clone(), (now, services.clone()));
         Ok(services)
     }
 }
