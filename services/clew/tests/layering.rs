@@ -31,7 +31,8 @@ const ASSEMBLERS: [&str; 3] = ["clew-wiring", "clew-tools", "clew"];
 const FEATURES: &str = "clew-test-features";
 
 /// Crates without clock, I/O or async runtime, and what they must not touch.
-const PURE: [&str; 21] = [
+const PURE: [&str; 22] = [
+    "clew-failure-rules",
     "clew-usage",
     "clew-access",
     "clew-incident",

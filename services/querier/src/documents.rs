@@ -1,4 +1,4 @@
-//! Reads, writes and removes documents: SLOs, alert rules, boards and markers.
+//! Reads, writes and removes documents: SLOs, alert rules, boards, markers and failure rules.
 
 mod check;
 
@@ -8,7 +8,7 @@ use axum::body::Bytes;
 use axum::extract::{Path, State};
 use axum::response::Response;
 use axum::routing::any;
-use clew_access::{ANNOTATE, AccessRequirement, Credential, OPERATE, READ, Route};
+use clew_access::{ANNOTATE, AccessRequirement, ChangedValues, Credential, OPERATE, READ, Route};
 use clew_api::ApiQuery as _;
 use clew_api::documents::{
     self as api_types, DocumentReport, DocumentVersionReport, DocumentsQuery, DocumentsResponse,
@@ -50,6 +50,7 @@ pub(crate) fn routes() -> Vec<ApiRoute> {
         of_kind("/api/alert-rules/{name}", OPERATE, "alert_rule", DocumentKind::AlertRule),
         of_kind("/api/boards/{name}", ANNOTATE, "board", DocumentKind::Board),
         of_kind("/api/markers/{name}", ANNOTATE, "marker", DocumentKind::Marker),
+        of_kind("/api/failure-rules/{name}", OPERATE, "failure_rule", DocumentKind::FailureRule),
     ]
 }
 
@@ -97,7 +98,7 @@ async fn handle_document(
     .await
 }
 
-/// Replaces the `stored` content, and writes the outcome to the audit log. Returns the new version.
+/// Replaces the `stored` content. Returns the new version.
 async fn change(
     api: &QuerierState,
     head: &Parts,
@@ -111,27 +112,12 @@ async fn change(
     if parameters.flag("dry_run")? {
         return replaces.map(|_| SettingVersion::of_document(&content));
     }
+    let [from, to] = [stored, &content].map(|text| serde_json::from_str::<Value>(text).ok());
+    ChangedValues::record(head, from, to);
     let caller = head.extensions.get::<Arc<Credential>>().map(|who| who.name.as_str());
     let author = truncate_text(caller.or(parameters.get("author")).unwrap_or_default());
-    let result = match replaces {
-        Ok(replaces) => {
-            let (key, content, author) = (key.clone(), content.clone(), author.to_owned());
-            let command = SetDocument { key, content, author, replaces };
-            api.ruler.set_document(command).await.map_err(change_error)
-        }
-        Err(error) => Err(error),
-    };
-    tracing::info!(
-        who = author,
-        tenant = %key.tenant,
-        kind = key.kind.noun(),
-        name = key.name,
-        from = stored,
-        to = content,
-        result = result.as_ref().map_or_else(|error| error.message.as_str(), |_| "done"),
-        "a change of a document has ended"
-    );
-    result
+    let command = SetDocument { key, content, author: author.to_owned(), replaces: replaces? };
+    api.ruler.set_document(command).await.map_err(change_error)
 }
 
 const fn stored_kind(kind: api_types::DocumentKind) -> DocumentKind {
@@ -140,6 +126,7 @@ const fn stored_kind(kind: api_types::DocumentKind) -> DocumentKind {
         api_types::DocumentKind::AlertRule => DocumentKind::AlertRule,
         api_types::DocumentKind::Board => DocumentKind::Board,
         api_types::DocumentKind::Marker => DocumentKind::Marker,
+        api_types::DocumentKind::FailureRule => DocumentKind::FailureRule,
     }
 }
 
@@ -149,7 +136,11 @@ impl QueryHandler for DocumentsQuery {
     fn parse(parameters: &QueryParams) -> Result<Self, ApiError> {
         let kind = parameters.parse_with("kind", |name, text| {
             api_types::DocumentKind::parse(text).ok_or_else(|| {
-                ParamError::invalid(name, text, "use slo, alert_rule, board or marker")
+                ParamError::invalid(
+                    name,
+                    text,
+                    "use slo, alert_rule, board, marker or failure_rule",
+                )
             })
         })?;
         Ok(DocumentsQuery { kind, name: parameters.get("name").map(str::to_owned) })

@@ -1,4 +1,4 @@
-//! `clew document`: applies, lists, prints and removes SLOs, alert rules, boards and markers.
+//! `clew document`: applies, lists, prints and removes documents.
 
 mod files;
 

@@ -1,10 +1,11 @@
 //! Finds the leaders of shards for the distributor and the querier, once for each topology.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use clew_catalog::{FeatureLevel, NodeInfo, NodeState, RoleSet, SharedTopology, TenantLimits};
 use clew_cluster_client::ShardClient;
+use clew_failure_rules::FailureRuleSet;
 use clew_model::TenantId;
 use clew_net::rpc::ChannelPool;
 use clew_proto::shard::v1::shard_service_server::ShardService;
@@ -24,7 +25,7 @@ pub struct ClusterRouter {
     /// The shards on this node.
     here: Option<Arc<dyn ShardService>>,
     clock: Clock,
-    routes: Mutex<Option<(u64, Arc<RoutingTable>)>>,
+    routes: Mutex<Option<Arc<RoutingTable>>>,
 }
 
 struct RoutingTable {
@@ -32,6 +33,9 @@ struct RoutingTable {
     leaders: BTreeMap<ShardId, clew_distributor::LeaderNode>,
     led_here: BTreeSet<ShardId>,
     queriers: Arc<[PeerQuerier]>,
+    topology: SharedTopology,
+    /// Those of a tenant are compiled when its first span arrives.
+    failure_rules: BTreeMap<TenantId, OnceLock<Arc<FailureRuleSet>>>,
 }
 
 impl ClusterRouter {
@@ -53,8 +57,8 @@ impl ClusterRouter {
     fn routes(&self) -> Arc<RoutingTable> {
         let topology = self.topology.borrow().clone();
         let mut routes = self.routes.lock();
-        if let Some((revision, known)) = routes.as_ref()
-            && *revision == topology.revision
+        if let Some(known) = routes.as_ref()
+            && known.topology.revision == topology.revision
         {
             return known.clone();
         }
@@ -76,8 +80,11 @@ impl ClusterRouter {
         // A subset of an ascending list is ascending, so this cannot fail.
         let map = Arc::new(ShardMap::new(used.collect()).unwrap_or_default());
         let queriers = self.peer_queriers(&topology);
-        let now = Arc::new(RoutingTable { map, leaders, led_here, queriers });
-        *routes = Some((topology.revision, now.clone()));
+        let tenants = topology.failure_rules.keys();
+        let failure_rules = tenants.map(|tenant| (tenant.clone(), OnceLock::new())).collect();
+        let now =
+            Arc::new(RoutingTable { map, leaders, led_here, queriers, topology, failure_rules });
+        *routes = Some(now.clone());
         now
     }
 
@@ -103,6 +110,13 @@ impl clew_distributor::WriteRouter for ClusterRouter {
 
     fn leader(&self, shard: ShardId) -> Option<clew_distributor::LeaderNode> {
         self.routes().leaders.get(&shard).cloned()
+    }
+
+    fn failure_rules(&self, tenant: &TenantId) -> Option<Arc<FailureRuleSet>> {
+        let routes = self.routes();
+        let documents = routes.topology.failure_rules.get(tenant)?;
+        let compile = || Arc::new(FailureRuleSet::from_documents(documents));
+        Some(routes.failure_rules.get(tenant)?.get_or_init(compile).clone())
     }
 
     fn supports_sampled_logs(&self) -> bool {

@@ -14,11 +14,12 @@ pub enum DocumentKind {
     AlertRule,
     Board,
     Marker,
+    FailureRule,
 }
 
 impl DocumentKind {
-    pub const ALL: [DocumentKind; 4] =
-        [DocumentKind::Slo, DocumentKind::AlertRule, DocumentKind::Board, DocumentKind::Marker];
+    pub const ALL: [DocumentKind; 5] =
+        [Self::Slo, Self::AlertRule, Self::Board, Self::Marker, Self::FailureRule];
 
     /// The key of the list of such documents in a file.
     pub const fn plural(self) -> &'static str {
@@ -27,6 +28,7 @@ impl DocumentKind {
             DocumentKind::AlertRule => "alert_rules",
             DocumentKind::Board => "boards",
             DocumentKind::Marker => "markers",
+            DocumentKind::FailureRule => "failure_rules",
         }
     }
 
@@ -45,7 +47,7 @@ impl DocumentKind {
     }
 }
 
-/// List SLOs, alert rules, boards and markers as they were written
+/// List SLOs, alert rules, boards, markers and failure rules as they were written
 ///
 /// SLOs from the files in `querier.slo.path` are not among them.
 #[derive(Debug, Clone, Default, PartialEq, Serialize)]
@@ -116,8 +118,30 @@ pub struct BoardPanel {
     pub query: String,
 }
 
+/// The body of `/api/failure-rules/{name}`: the status that some spans get when they arrive.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS), ts(optional_fields))]
+#[serde(deny_unknown_fields)]
+pub struct FailureRuleDefinition {
+    /// A TraceQL filter on the fields of one span.
+    pub filter: String,
+    pub status: FailureRuleStatus,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub description: Option<String>,
+}
+
+/// `error` makes a span a failure, and `ok` makes it none.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS))]
+#[serde(rename_all = "snake_case")]
+pub enum FailureRuleStatus {
+    Error,
+    Ok,
+}
+
 #[cfg(test)]
 pub(crate) fn describe(api: &mut crate::generate::ApiDescription) {
     api.query::<DocumentsQuery>("listDocuments", "Documents");
     api.body::<Board>();
+    api.body::<FailureRuleDefinition>();
 }

@@ -204,6 +204,10 @@ pub struct SloPreviewQuery {
     pub operation: Option<String>,
     /// A TraceQL filter that selects the requests instead.
     pub filter: Option<String>,
+    /// A TraceQL filter for the good requests. By default, those that did not fail.
+    pub good: Option<String>,
+    /// A TraceQL filter for the bad requests, instead of `good`.
+    pub bad: Option<String>,
     /// The longest duration of a good request, such as `500ms`.
     pub faster_than: Option<String>,
     /// The percentage of good requests.

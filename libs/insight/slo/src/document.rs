@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use clew_model::time::{DurationError, parse_duration};
-use serde_json::{Map, Value};
+use clew_model::time::{DAY_MINUTES, DurationError, parse_duration};
+use serde_json::{Map, Value, json};
 
 use crate::definition::{MINUTES_MAX, Slo};
 use crate::error::SloError;
 use crate::selection::{RequestFilter, environment_filter, good_filter, service_filter};
-use crate::target::{TargetUnit, parse_target};
+use crate::target::{TargetUnit, parse_target, to_percent};
 
 /// With fewer requests in the long window there is no alert, unless the SLO says otherwise.
 pub(crate) const REQUESTS_MIN: u64 = 100;
@@ -40,6 +40,33 @@ pub fn read_one(name: &str, document: &Value) -> Result<(Slo, Value), SloError> 
     object.deny_unknown_keys(&SLO_KEYS)?;
     let slo = object.slo(None)?;
     Ok((slo, document))
+}
+
+/// Whether a document is an object of OpenSLO, or a list of them.
+pub fn is_openslo(document: &Value) -> bool {
+    objects_in(std::slice::from_ref(document)).any(|object| object.get("apiVersion").is_some())
+}
+
+impl Slo {
+    /// A document in Clew's own format that counts the same requests, for [`read_one`].
+    pub fn to_document(&self) -> Value {
+        let window = match self.minutes() {
+            minutes if minutes % DAY_MINUTES == 0 => format!("{}d", minutes / DAY_MINUTES),
+            minutes => format!("{minutes}m"),
+        };
+        let mut document = json!({
+            "name": self.name,
+            "service": self.service,
+            "filter": self.total.text(),
+            "good": self.good.text(),
+            "target": format!("{}%", to_percent(self.target)),
+            "window": window,
+        });
+        if !self.description.is_empty() {
+            document["description"] = json!(self.description);
+        }
+        document
+    }
 }
 
 /// The keys of an SLO; in files there is also `tenant`.
@@ -233,8 +260,6 @@ pub(crate) fn objects_in(documents: &[Value]) -> impl Iterator<Item = &Value> {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
     use crate::read;
 

@@ -26,7 +26,7 @@ pub use self::burn::{
 };
 pub use self::counts::{RequestCounts, StepCounts};
 pub use self::definition::{MINUTES_MAX, Slo};
-pub use self::document::read_one;
+pub use self::document::{is_openslo, read_one};
 pub use self::error::SloError;
 #[cfg(test)]
 use self::files::read;

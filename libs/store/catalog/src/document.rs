@@ -1,5 +1,5 @@
-//! What users write for a tenant: SLOs, alert rules, boards and markers. The catalog keeps them as
-//! texts, which only queriers parse.
+//! What users write for a tenant: SLOs, alert rules, boards, markers and failure rules. The catalog
+//! keeps them as texts, which it does not parse.
 
 use clew_model::{TenantId, UnixNanos};
 
@@ -17,6 +17,7 @@ pub enum DocumentKind {
     AlertRule = 1,
     Board = 2,
     Marker = 3,
+    FailureRule = 4,
 }
 
 /// What the catalog takes of one kind. It keeps all documents in memory, and queriers read those of
@@ -30,8 +31,8 @@ pub struct DocumentLimits {
 }
 
 impl DocumentKind {
-    pub const ALL: [DocumentKind; 4] =
-        [DocumentKind::Slo, DocumentKind::AlertRule, DocumentKind::Board, DocumentKind::Marker];
+    pub const ALL: [DocumentKind; 5] =
+        [Self::Slo, Self::AlertRule, Self::Board, Self::Marker, Self::FailureRule];
 
     /// The kind with this number in commands and messages.
     pub fn from_number(number: u32) -> Option<DocumentKind> {
@@ -44,6 +45,8 @@ impl DocumentKind {
             DocumentKind::AlertRule => (4 << 10, 500, 4_000),
             DocumentKind::Board => (16 << 10, 200, 1_000),
             DocumentKind::Marker => (2 << 10, 1_000, 10_000),
+            // They are part of the topology, and each is tested on every span of its tenant.
+            DocumentKind::FailureRule => (1 << 10, 50, 500),
         };
         DocumentLimits { bytes, per_tenant, total }
     }
@@ -55,6 +58,7 @@ impl DocumentKind {
             DocumentKind::AlertRule => "alert rule",
             DocumentKind::Board => "board",
             DocumentKind::Marker => "marker",
+            DocumentKind::FailureRule => "failure rule",
         }
     }
 }

@@ -75,7 +75,7 @@ impl FeatureLevel {
     pub const SPARED_TEXTS: FeatureLevel = FeatureLevel(9);
     /// A change of sampling rules can name the version that it replaces.
     pub const CONDITIONAL_SETTINGS: FeatureLevel = FeatureLevel(9);
-    /// The catalog stores alert rules, boards and markers. All documents have an author and earlier
+    /// The catalog stores alert rules, boards, markers and failure rules. All documents have an author and earlier
     /// versions, and a change can name the version that it replaces.
     pub const DOCUMENTS: FeatureLevel = FeatureLevel(9);
     /// Every node knows version 5 of the counting rules.

@@ -292,6 +292,7 @@ impl CatalogState {
                 .map(|it| (it.tenant.clone(), it.id.0))
                 .collect(),
             erasures: self.pending_erasures(),
+            failure_rules: self.failure_rules(),
         }
     }
 

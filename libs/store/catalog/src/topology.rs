@@ -40,6 +40,9 @@ pub struct Topology {
     pub tenant_alias: Option<TenantId>,
     /// Empty below feature level 9.
     pub erasures: PendingErasures,
+    /// The names and contents of each tenant's failure rules, sorted by name. Distributors need them
+    /// before they accept a span, and while the metastore is down.
+    pub failure_rules: BTreeMap<TenantId, Vec<(String, String)>>,
 }
 
 impl Topology {

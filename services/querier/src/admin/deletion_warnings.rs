@@ -42,14 +42,14 @@ pub(super) async fn find_warnings(
     })
 }
 
-/// The alert rules, boards and markers whose current version has one of the values.
+/// The documents other than SLOs whose current version has one of the values.
 async fn name_documents(
     api: &QuerierState,
     tenant: &TenantId,
     values: &DeletedValues,
 ) -> Result<Vec<String>, ServiceError> {
     let mut warnings = Vec::new();
-    for kind in [DocumentKind::AlertRule, DocumentKind::Board, DocumentKind::Marker] {
+    for kind in DocumentKind::ALL.into_iter().filter(|kind| *kind != DocumentKind::Slo) {
         for stored in api.coordinator.documents(DocumentFilter::new(tenant, kind)).await?.documents
         {
             let content = serde_json::from_str(&stored.content).unwrap_or_default();

@@ -33,6 +33,8 @@ impl QueryHandler for SloPreviewQuery {
             environment: text("environment"),
             operation: text("operation"),
             filter: text("filter"),
+            good: text("good"),
+            bad: text("bad"),
             faster_than: text("faster_than"),
             target: text("target").unwrap_or_default(),
         })

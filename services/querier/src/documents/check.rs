@@ -6,8 +6,9 @@ use clew_api::markers::{Marker, MarkerType};
 use clew_api::params::{TimeExpr, parse_duration};
 use clew_catalog::{DOCUMENT_NAME_BYTES_MAX, DocumentKey, DocumentKind, FeatureLevel};
 use clew_config::yaml;
-use clew_model::UnixNanos;
+use clew_failure_rules::FailureRule;
 use clew_model::time::format_rfc3339;
+use clew_model::{TenantId, UnixNanos};
 use clew_ruler::AlertRule;
 use clew_slo::Slo;
 use http::StatusCode;
@@ -44,6 +45,12 @@ pub(super) async fn check_document(
             json!(definition)
         }
         DocumentKind::Board => json!(check_board(read_fields(key, written)?)?),
+        DocumentKind::FailureRule => {
+            let definition = read_fields(key, written)?;
+            FailureRule::new(&key.name, &definition)
+                .map_err(|error| ApiError::bad_request(format!("invalid filter: {error}")))?;
+            json!(definition)
+        }
         DocumentKind::Marker => {
             json!(Box::pin(complete_marker(api, key, read_fields(key, written)?, stored)).await?)
         }
@@ -64,7 +71,8 @@ async fn check_slo(
     written: &Value,
     warnings: &mut Vec<String>,
 ) -> Result<Value, ApiError> {
-    let (slo, content) = clew_slo::read_one(name, written)
+    let converted = convert_openslo(api, tenant, name, written, warnings)?;
+    let (slo, content) = clew_slo::read_one(name, converted.as_ref().unwrap_or(written))
         .map_err(|error| ApiError::bad_request(error.to_string()))?;
     if ["good", "bad"].iter().any(|key| content.get(key).is_some()) {
         // A querier of release 0.5.0 would skip it, and so send none of its alerts.
@@ -78,8 +86,37 @@ async fn check_slo(
         );
         return Err(ApiError::new(StatusCode::CONFLICT, message));
     }
-    *warnings = slo.notes;
+    warnings.extend(slo.notes);
     Ok(content)
+}
+
+/// The SLO in Clew's own format, if the body is OpenSLO. Of several objectives, `name` selects one.
+fn convert_openslo(
+    api: &QuerierState,
+    tenant: &TenantId,
+    name: &str,
+    written: &Value,
+    warnings: &mut Vec<String>,
+) -> Result<Option<Value>, ApiError> {
+    if !clew_slo::is_openslo(written) {
+        return Ok(None);
+    }
+    let file = clew_slo::read_files(&[vec![written.clone()]], false).pop().unwrap_or_default();
+    let Some(slo) = file.slos.iter().find(|slo| slo.name == name) else {
+        let names = Vec::from_iter(file.slos.iter().map(|slo| &slo.name));
+        let message = match file.errors.iter().chain(&file.warnings).next() {
+            Some(problem) => problem.message.clone(),
+            None => format!("the body has no SLO {name:?} as in the path, only {names:?}"),
+        };
+        return Err(ApiError::bad_request(message));
+    };
+    if let Some(named) = slo.tenant.as_ref().filter(|named| *named != tenant.as_str())
+        && api.config.multitenancy_enabled
+    {
+        return Err(ApiError::bad_request(format!("this SLO is for the tenant {named:?}")));
+    }
+    warnings.clone_from(&slo.notes);
+    Ok(Some(slo.to_document()))
 }
 
 /// The fields of a document, which may repeat its name as an entry of a file does.

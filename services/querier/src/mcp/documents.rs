@@ -1,4 +1,4 @@
-//! The tool `documents`: a team's alert rules, boards, markers and SLOs.
+//! The tool `documents`: a team's alert rules, boards, markers, failure rules and SLOs.
 
 use clew_api::alert_rules::AlertRulesQuery;
 use clew_api::documents::{DocumentKind, DocumentsQuery};
@@ -31,6 +31,7 @@ pub(super) async fn list_documents(call: &ToolCall) -> Result<ToolReport, ApiErr
                 DocumentKind::AlertRule => "alerts",
                 DocumentKind::Board => "boards",
                 DocumentKind::Marker => "",
+                DocumentKind::FailureRule => "failure-rules",
             };
             (page, ReportList::page("documents", &found.documents, offset, compact))
         }

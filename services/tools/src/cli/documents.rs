@@ -19,7 +19,7 @@ pub(crate) enum DocumentCommand {
     Apply(ApplyArgs),
     /// List the documents with their authors
     List {
-        /// slo, alert-rule, board or marker; default: all
+        /// slo, alert-rule, board, marker or failure-rule; default: all
         #[arg(value_parser = kind)]
         kind: Option<DocumentKind>,
         #[command(flatten)]
@@ -27,7 +27,7 @@ pub(crate) enum DocumentCommand {
     },
     /// Print documents as a file for `clew document apply`
     Get {
-        /// slo, alert-rule, board or marker; default: all
+        /// slo, alert-rule, board, marker or failure-rule; default: all
         #[arg(value_parser = kind)]
         kind: Option<DocumentKind>,
         /// Only the one with this name
@@ -43,7 +43,8 @@ pub(crate) enum DocumentCommand {
 
 #[derive(Debug, Args)]
 pub(crate) struct ApplyArgs {
-    /// YAML or JSON with any of the lists slos, alert_rules, boards and markers; - for standard input
+    /// YAML or JSON with any of the lists slos, alert_rules, boards, markers and failure_rules, or
+    /// OpenSLO; - for standard input
     #[arg(value_name = "FILE", required = true)]
     pub(crate) files: Vec<PathBuf>,
     /// Check the files and show what would change, without changing it
@@ -57,7 +58,7 @@ pub(crate) struct ApplyArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct NamedDocumentArgs {
-    /// slo, alert-rule, board or marker
+    /// slo, alert-rule, board, marker or failure-rule
     #[arg(value_parser = kind)]
     pub(crate) kind: DocumentKind,
     /// The name of the document
@@ -116,5 +117,5 @@ pub struct MarkArgs {
 }
 
 fn kind(text: &str) -> Result<DocumentKind, &'static str> {
-    DocumentKind::parse(text).ok_or("use slo, alert-rule, board or marker")
+    DocumentKind::parse(text).ok_or("use slo, alert-rule, board, marker or failure-rule")
 }

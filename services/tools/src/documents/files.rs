@@ -6,11 +6,12 @@ use std::path::{Path, PathBuf};
 use clew_api::documents::DocumentKind;
 use clew_config::yaml::{self, YamlNode, YamlValue};
 use clew_config::{read_text, read_text_file};
+use clew_slo::{Slo, SloFile};
 use serde_json::Value;
 
 use crate::terminal::{escape, print_note};
 
-const LISTS: &str = "use the lists slos, alert_rules, boards and markers";
+const LISTS: &str = "use the lists slos, alert_rules, boards, markers and failure_rules";
 
 /// A document in a file.
 #[derive(Debug)]
@@ -27,23 +28,33 @@ pub(super) fn read_entries(
     paths: &[PathBuf],
     tenant: Option<&str>,
 ) -> Result<Vec<FileEntry>, String> {
-    let mut entries: Vec<FileEntry> = Vec::new();
+    let (mut found, mut files, mut openslo) = (Vec::new(), Vec::new(), Vec::new());
     for path in paths {
         let file = path.display().to_string();
         let text =
             if path == Path::new("-") { read_text(std::io::stdin()) } else { read_text_file(path) };
         let text = text.map_err(|error| format!("{file}: {error}"))?;
-        for entry in parse_file(&file, &text, tenant).map_err(|error| format!("{file}: {error}"))? {
-            if let Some(first) =
-                entries.iter().find(|of| (of.kind, &of.name) == (entry.kind, &entry.name))
-            {
-                return Err(format!(
-                    "{}: {:?} is already in {}",
-                    entry.location, entry.name, first.location
-                ));
-            }
-            entries.push(entry);
+        let (entries, objects) =
+            parse_file(&file, &text, tenant).map_err(|error| format!("{file}: {error}"))?;
+        found.extend(entries);
+        files.push(file);
+        openslo.push(objects);
+    }
+    // They are read together, because an SLO may refer to an indicator in another file.
+    for (file, read) in files.iter().zip(clew_slo::read_files(&openslo, false)) {
+        found.extend(convert_openslo(file, read, tenant).map_err(|why| format!("{file}: {why}"))?);
+    }
+    let mut entries: Vec<FileEntry> = Vec::new();
+    for entry in found {
+        if let Some(first) =
+            entries.iter().find(|of| (of.kind, &of.name) == (entry.kind, &entry.name))
+        {
+            return Err(format!(
+                "{}: {:?} is already in {}",
+                entry.location, entry.name, first.location
+            ));
         }
+        entries.push(entry);
     }
     match entries.is_empty() {
         true => Err(format!("there are no documents in the files: {LISTS}")),
@@ -51,11 +62,42 @@ pub(super) fn read_entries(
     }
 }
 
-fn parse_file(file: &str, text: &str, tenant: Option<&str>) -> Result<Vec<FileEntry>, String> {
-    let mut entries = Vec::new();
+fn convert_openslo(
+    file: &str,
+    SloFile { slos, errors, warnings }: SloFile,
+    tenant: Option<&str>,
+) -> Result<Vec<FileEntry>, String> {
+    if let Some(error) = errors.into_iter().next() {
+        return Err(error.message);
+    }
+    let notes =
+        slos.iter().flat_map(|slo| slo.notes.iter().map(|it| format!("{}: {it}", slo.name)));
+    for warning in warnings.into_iter().map(|warning| warning.message).chain(notes) {
+        print_note(&escape(&format!("warning: {file}: {warning}")));
+    }
+    let entry = |slo: Slo| {
+        check_tenant(slo.tenant.as_deref(), &slo.name, tenant)?;
+        let (location, content) = (file.to_owned(), slo.to_document());
+        Ok(FileEntry { location, kind: DocumentKind::Slo, name: slo.name, content })
+    };
+    slos.into_iter().map(entry).collect()
+}
+
+/// The entries in Clew's own format, and the documents in OpenSLO.
+fn parse_file(
+    file: &str,
+    text: &str,
+    tenant: Option<&str>,
+) -> Result<(Vec<FileEntry>, Vec<Value>), String> {
+    let (mut entries, mut openslo) = (Vec::new(), Vec::new());
     for document in yaml::read_all(text).map_err(|error| error.to_string())? {
         for repeated in &document.repeated {
             print_note(&escape(&format!("warning: {file}: {repeated}")));
+        }
+        let json = document.root.to_json();
+        if clew_slo::is_openslo(&json) {
+            openslo.push(json);
+            continue;
         }
         let lists = match &document.root.content {
             YamlValue::Map(lists) => lists,
@@ -64,7 +106,9 @@ fn parse_file(file: &str, text: &str, tenant: Option<&str>) -> Result<Vec<FileEn
         };
         for (key, node) in lists {
             match (DocumentKind::parse(key), &node.content) {
-                _ if key == "tenant" => check_tenant(&node.to_json(), node.line, tenant)?,
+                _ if key == "tenant" => {
+                    check_tenant(node.to_json().as_str(), &format!("line {}", node.line), tenant)?
+                }
                 (None, _) => {
                     return Err(format!("line {}: unknown key {key:?}; {LISTS}", node.line));
                 }
@@ -84,7 +128,7 @@ fn parse_file(file: &str, text: &str, tenant: Option<&str>) -> Result<Vec<FileEn
             }
         }
     }
-    Ok(entries)
+    Ok((entries, openslo))
 }
 
 fn parse_entry(
@@ -97,15 +141,15 @@ fn parse_entry(
     let name = content["name"].as_str().filter(|name| !name.trim().is_empty()).map(str::to_owned);
     let name = name.ok_or_else(|| format!("line {line}: the entry needs a name"))?;
     if let Some(named) = content.as_object_mut().and_then(|fields| fields.shift_remove("tenant")) {
-        check_tenant(&named, line, tenant)?;
+        check_tenant(named.as_str(), &format!("line {line}"), tenant)?;
     }
     Ok(FileEntry { location: format!("{file}: line {line}"), kind, name, content })
 }
 
-fn check_tenant(named: &Value, line: usize, tenant: Option<&str>) -> Result<(), String> {
-    match named.as_str().filter(|named| Some(*named) != tenant) {
+fn check_tenant(named: Option<&str>, place: &str, tenant: Option<&str>) -> Result<(), String> {
+    match named.filter(|named| Some(*named) != tenant) {
         Some(named) => {
-            Err(format!("line {line}: this is for the tenant {named:?}: use --tenant {named}"))
+            Err(format!("{place}: this is for the tenant {named:?}: use --tenant {named}"))
         }
         None => Ok(()),
     }
@@ -119,7 +163,7 @@ mod tests {
     fn a_file_may_have_several_parts_and_empty_lists() {
         let text =
             "tenant: a\nslos:\n---\n---\nalert-rules:\n  - {name: 404, tenant: a, for: 5m}\n";
-        let [entry] = &parse_file("a.yaml", text, Some("a")).unwrap()[..] else { panic!() };
+        let [entry] = &parse_file("a.yaml", text, Some("a")).unwrap().0[..] else { panic!() };
         assert_eq!((entry.kind, &*entry.location), (DocumentKind::AlertRule, "a.yaml: line 6"));
         assert_eq!(entry.content, serde_json::json!({"name": "404", "for": "5m"}));
     }

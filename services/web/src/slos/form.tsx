@@ -39,6 +39,8 @@ const PREVIEW_FIELDS: FieldName[] = [
   'environment',
   'operation',
   'filter',
+  'good',
+  'bad',
   'faster_than',
   'target',
 ];
@@ -143,7 +145,7 @@ export function SloForm({ stored, etag, onClose }: FormProps) {
           <summary>More: window, environment, filter</summary>
           <div class="slo-fields">{fields.filter(field => !MAIN_FIELDS.includes(field)).map(input)}</div>
         </details>
-        {!text('good') && !text('bad') && <Preview fields={filled(PREVIEW_FIELDS)} />}
+        <Preview fields={filled(PREVIEW_FIELDS)} />
         <Alert class="notice bad" text={problem} />
         <div class="toolbar">
           <button type="submit" class="primary" disabled={isBusy || !name}>

@@ -2,8 +2,8 @@
 
 use clew_model::logs;
 use clew_model::semconv::{
-    CountingRules, ENVIRONMENT_ATTRIBUTES, EXCEPTION_EVENTS, ErrorRole, PeerRole, ROUTE_ATTRIBUTES,
-    SERVICE_NAME, SERVICE_VERSION, STATEMENT_ATTRIBUTES,
+    CountingRules, ENVIRONMENT_ATTRIBUTES, EXCEPTION_EVENTS, ErrorRole, FAILURE_RULE, PeerRole,
+    ROUTE_ATTRIBUTES, SENT_STATUS, SERVICE_NAME, SERVICE_VERSION, STATEMENT_ATTRIBUTES,
 };
 use serde_json::json;
 
@@ -19,6 +19,8 @@ pub(super) fn render() -> String {
         ("ERROR_TYPE", ErrorRole::Type.attributes().collect()),
         ("ERROR_MESSAGE", ErrorRole::Message.attributes().collect()),
         ("HTTP_CODE", ErrorRole::HttpCode.attributes().collect()),
+        ("FAILURE_RULE", json!(FAILURE_RULE)),
+        ("SENT_STATUS", json!(SENT_STATUS)),
         ("EVENT_NAME", json!(logs::EVENT_NAME_ATTRIBUTES)),
         ("LOG_LEVEL", json!(logs::LEVEL)),
         ("LOG_MESSAGE", json!(logs::MESSAGE)),

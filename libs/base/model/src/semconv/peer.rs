@@ -14,7 +14,7 @@ use super::address::{
     LOCAL_HOSTS, authority, indexed_prefix, jdbc_database, join_authority, split_authority,
 };
 use super::purpose::{is_catch_all, is_health_check};
-use super::rejection::{http_rejection, json_rpc_rejection, rpc_rejection};
+use super::rejection::{FAILURE_RULE, http_rejection, json_rpc_rejection, rpc_rejection};
 use crate::otlp::{AnyValueView, SpanView};
 
 /// The span attributes that say where a call goes, and how it was answered. Within a role, earlier ones have priority. A
@@ -70,6 +70,7 @@ pub const PEER_ATTRIBUTES: &[PeerAttribute] = &[
     attribute("rpc.connect_rpc.error_code", RpcStatus, V5),
     attribute("grpc.status_code", RpcStatus, V5),
     attribute("rpc.jsonrpc.error_code", JsonRpcError, V5),
+    attribute(FAILURE_RULE, PeerRole::FailureRule, V5),
 ];
 
 /// The system whose consumers append their queue to the destination `exchange:key`.
@@ -123,6 +124,8 @@ pub enum PeerRole {
     ConnectionString,
     /// Only the service in a qualified name such as `shop.Cart/Get` counts.
     RpcMethod,
+    /// It overrules the status codes.
+    FailureRule,
     /// These three only count if they are a [rejection](super::HTTP_REJECTIONS).
     HttpStatus,
     JsonRpcError,

@@ -43,6 +43,7 @@ fn every_peer_attribute_counts_from_its_rules_on() {
             PeerRole::ConnectionString => (format!("db.system=mysql {name}=jdbc:mysql://h/x"), "x"),
             PeerRole::RpcMethod => (format!("{name}=x/Get"), "x"),
             PeerRole::MessagingOperation
+            | PeerRole::FailureRule
             | PeerRole::HttpStatus
             | PeerRole::RpcStatus
             | PeerRole::JsonRpcError

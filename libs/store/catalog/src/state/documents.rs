@@ -1,5 +1,7 @@
 //! Stores documents with their earlier versions, and bounds their number and size.
 
+use std::collections::BTreeMap;
+
 use clew_model::{TenantId, UnixNanos, inject_bug};
 
 use super::CatalogState;
@@ -28,6 +30,9 @@ impl CatalogState {
             self.make_room_for_document(&key)?;
         }
         self.record_settings_change(true);
+        if key.kind == DocumentKind::FailureRule {
+            self.topology_revision = self.revision;
+        }
         let replaced = self.documents.remove(&key);
         if !content.is_empty() {
             // Below this level, all replicas must have the state that release 0.5.0 would have.
@@ -70,6 +75,15 @@ impl CatalogState {
         })
     }
 
+    pub(super) fn failure_rules(&self) -> BTreeMap<TenantId, Vec<(String, String)>> {
+        let mut rules = BTreeMap::<_, Vec<_>>::new();
+        for Document { key, current, .. } in self.documents(None, DocumentKind::FailureRule) {
+            let rule = (key.name.clone(), current.content.clone());
+            rules.entry(key.tenant.clone()).or_default().push(rule);
+        }
+        rules
+    }
+
     /// Makes readers fetch all documents again, when it is not known which ones they have.
     pub(crate) fn mark_documents_changed(&mut self) {
         for document in self.documents.values_mut() {
@@ -106,7 +120,7 @@ fn kept_versions(Document { key, current, earlier, .. }: Document) -> Vec<Docume
 #[cfg(test)]
 mod tests {
     use super::*;
-    use DocumentKind::{Board, Marker, Slo};
+    use DocumentKind::{Board, FailureRule, Marker, Slo};
 
     fn catalog(level: u32) -> CatalogState {
         CatalogState { feature_level: FeatureLevel(level), ..CatalogState::new() }
@@ -141,6 +155,18 @@ mod tests {
         assert_eq!(first(state, Board).earlier.len(), 2);
         assert!(set(state, Board, "a", "") && set(state, Board, "a", "new"));
         assert_eq!(first(state, Board).earlier, []);
+    }
+
+    #[test]
+    fn only_failure_rules_are_in_the_topology() {
+        let state = &mut catalog(9);
+        assert!(["b", "a"].into_iter().all(|name| set(state, FailureRule, name, name)));
+        assert!(set(state, Board, "c", "c"));
+        let sent = crate::Topology::decode(&state.topology().encode()).unwrap();
+        let rules = ["a", "b"].map(|name| (name.to_owned(), name.to_owned()));
+        assert_eq!((sent.revision, &sent.failure_rules[&TenantId::single()][..]), (2, &rules[..]));
+        assert!(["b", "a"].into_iter().all(|name| set(state, FailureRule, name, "")));
+        assert_eq!((state.topology_revision(), state.topology().failure_rules.len()), (5, 0));
     }
 
     #[test]

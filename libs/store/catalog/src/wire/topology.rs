@@ -31,6 +31,7 @@ messages! {
         10: latest_deletions with pairs,
         11: tenant_alias,
         20: erasures with unless_default,
+        21: failure_rules with pairs,
     }
     PendingErasures { 1: tenants with pairs }
     NodeInfo {

@@ -229,6 +229,7 @@ def test_documents_match_their_schemas(server):
     name = {"name": "a"}
     documents = {"AlertRule": {"query": "{} | count_over_time() by (span.pod) > 0", "window": "1h", "for": "20m"},
                  "Board": {"since": "6h", "panels": [{"title": "All", "query": "{}"}]},
+                 "FailureRule": {"filter": '{ span.pod = "none" }', "status": "ok"},
                  "Marker": {"text": "Version 2", "time": "now-5m"}}
     for kind, body in documents.items():
         assert check(server, f"put{kind}", {**name, "author": "ci"}, body) == check(server, f"get{kind}", name)

@@ -30,7 +30,7 @@ NAMES = ["slo checkout", "alert-rule failed payments", "board shop/overview", "m
 PANEL = {"title": "Requests", "query": "{ } | rate()"}
 RULE = {"query": "{ } | rate() > 1"}
 VALID = {"slos": {"service": "shop", "target": 99}, "alert-rules": RULE, "boards": {"panels": [PANEL]},
-         "markers": {"text": "Version 2"}}
+         "markers": {"text": "Version 2"}, "failure-rules": {"filter": "{ .code = 409 }", "status": "error"}}
 
 
 def versions(server: Clew, kind: str, name: str) -> list[Json]:
@@ -131,15 +131,16 @@ def test_each_kind_needs_its_permission_and_changes_are_audited(clew: Start, tmp
     assert http("PUT", f"{server.url}/api/markers/a", b"text: Version 3", tokens["admin"]).status == 200
     [marker] = server.get("/api/documents", tokens["viewer"], kind="marker", name="a").json()["documents"]
     assert [version["author"] for version in marker["versions"]] == ["admin", "pipeline"]
-    line = [line for line in server.log_text().splitlines() if "a change of a document has ended" in line][-1]
-    assert all(part in line for part in ("admin", "Version 2", "Version 3", "done")), line
+    line = [line for line in server.log_text().splitlines() if "an audited request has ended" in line][-1]
+    assert all(part in line for part in ("admin", "Version 2", "Version 3", "succeeded=true")), line
 
 
 def test_an_assistant_reads_every_kind(server: Clew) -> None:
     for plural, body in VALID.items():
         assert send(server, "PUT", f"/api/{plural}/my-{plural}", body).status == 200
     assistant = Assistant(server, server.headers, prefix="")
-    for kind, name in {"slo": "slos", "alert_rule": "alert-rules", "board": "boards", "marker": "markers"}.items():
+    for name in VALID:
+        kind = name.replace("-", "_").removesuffix("s")
         assert f"my-{name}" in assistant.text("documents", {"kind": kind}, is_error=False)
 
 
@@ -152,3 +153,45 @@ def test_an_slo_says_itself_which_requests_are_good(server: Clew) -> None:
         assert send(server, "PUT", f"/api/slos/{key}", VALID["slos"] | {key: condition}).status == 200
     found = {slo["name"]: (slo["good"], slo["total"]) for slo in server.get_json("/api/slos")["slos"]}
     assert found == {"bad": (7, 10), "good": (1, 10)}
+    preview = server.get_json("/api/slo-preview", service="shop", target=99, bad='{ span.outcome = "declined" }')
+    assert (sum(preview["good"]), sum(preview["total"])) == (7, 10)
+
+
+OPENSLO = """\
+apiVersion: openslo/v1
+kind: SLO
+metadata: {name: orders}
+spec:
+  service: shop
+  indicatorRef: paid
+  timeWindow: [{duration: 1M, calendar: {timeZone: UTC}}]
+  objectives: [{target: 0.005, displayName: low}, {targetPercent: 99.9, displayName: high}]
+"""
+SLI = {"apiVersion": "openslo/v1", "kind": "SLI", "metadata": {"name": "paid"}, "spec": {"ratioMetric": {
+    key: {"metricSource": {"type": "clew", "spec": {"query": query}}}
+    for key, query in {"total": "{ kind = server }", "bad": '{ span.outcome = "declined" }'}.items()}}}
+
+
+def test_openslo_is_taken_from_files_and_by_the_api(server: Clew, tmp_path: Path) -> None:
+    hour = Hour(server)
+    for number in range(10):
+        hour.add("shop", status=2 * (number == 0), outcome="declined" if number >= 7 else "paid")
+    hour.send()
+    files = {tmp_path / "slo.yaml": OPENSLO, tmp_path / "sli.json": json.dumps(SLI)}
+    for file, text in files.items():
+        file.write_text(text)
+    done = run_checked("document", "apply", *map(str, files), f"--url={server.url}",
+                       f"--tenant={server.headers['x-scope-orgid']}")
+    assert done.stdout.splitlines() == ["slo orders-low: created", "slo orders-high: created"]
+    assert "rolling" in done.stderr
+
+    spec = {"service": "shop", "indicatorRef": "paid", "objectives": [{"target": 0.9}]}
+    slo = SLI | {"kind": "SLO", "metadata": {"name": "direct"}, "spec": spec}
+    foreign = slo | {"metadata": {"name": "direct", "labels": {"tenant": "other"}}}
+    for name, body, message in [("direct", slo, "no SLI"), ("other", [SLI, slo], '["direct"]'),
+                                ("direct", [SLI, foreign], 'for the tenant "other"')]:
+        refused = send(server, "PUT", f"/api/slos/{name}", body)
+        assert refused.status == 400 and message in refused.text, refused
+    assert send(server, "PUT", "/api/slos/direct", [SLI, slo]).status == 200
+    found = {slo["name"]: (slo["good"], slo["total"], slo["target"]) for slo in server.get_json("/api/slos")["slos"]}
+    assert found == {"orders-low": (7, 10, 0.005), "orders-high": (7, 10, 0.999), "direct": (7, 10, 0.9)}

@@ -6,7 +6,7 @@ use super::template::{MessageTemplate, truncate_name};
 use super::terms::repeats_status;
 use super::{ErrorField, ErrorRole, SpanError, code_text};
 use crate::otlp::AnyValueView;
-use crate::semconv::CountingRules;
+use crate::semconv::{CountingRules, FAILURE_RULE};
 
 /// Only the start of a longer message is kept.
 const MESSAGE_CHARS_MAX: usize = 1_000;
@@ -48,6 +48,8 @@ pub struct ErrorDescription {
     pub locations: Vec<String>,
     pub fingerprint: ErrorFingerprint,
     pub source: ErrorSource,
+    /// Whether a failure rule says that it is a failure.
+    pub has_failure_rule: bool,
     /// Where the type was found, and in which form.
     pub type_field: Option<(ErrorField, StoredErrorType)>,
     pub message_field: Option<ErrorField>,
@@ -101,6 +103,7 @@ impl<'a> SpanError<'a> {
             template: template.text,
             frames: stack.frames,
             locations: stack.locations,
+            has_failure_rule: self.span.get(FAILURE_RULE).is_some(),
             type_field: type_value.and_then(|value| match value.stored {
                 AnyValueView::String(text) => {
                     Some((value.field, StoredErrorType::Text(truncate_name(text))))

@@ -1,0 +1,156 @@
+//! The fields of a span as a filter sees them before the rest of its trace is there.
+
+use std::cell::OnceCell;
+
+use clew_model::otlp::view::{ScopeView, array_elements};
+use clew_model::otlp::{AnyValueView, EventView, KeyValueView, SpanView};
+use clew_model::wire::WireError;
+use clew_traceql::{
+    AttributeScope, Intrinsic, ScopedField, SpanKind, SpanStatus, SpanValues, Static,
+};
+
+pub(crate) fn is_known_on_arrival(field: &ScopedField) -> bool {
+    use Intrinsic::*;
+    match field {
+        ScopedField::Attribute(scope, _) => *scope != AttributeScope::Link,
+        ScopedField::Intrinsic(intrinsic) => {
+            [Name, Kind, Status, StatusMessage, Duration, EventName].contains(intrinsic)
+                || [InstrumentationName, InstrumentationVersion].contains(intrinsic)
+        }
+    }
+}
+
+/// The valid ones. The request is checked afterwards.
+pub(crate) fn valid<T>(items: impl Iterator<Item = Result<T, WireError>>) -> Vec<T> {
+    items.filter_map(Result::ok).collect()
+}
+
+pub(crate) struct ArrivingSpan<'a> {
+    pub(crate) view: SpanView<'a>,
+    pub(crate) resource: &'a [KeyValueView<'a>],
+    pub(crate) scope: Option<ScopeView<'a>>,
+    // Most rules rule out most spans by their service, so these two are parsed on first use.
+    pub(crate) attributes: OnceCell<Vec<KeyValueView<'a>>>,
+    pub(crate) events: OnceCell<Vec<EventView<'a>>>,
+}
+
+impl<'a> ArrivingSpan<'a> {
+    /// Unknown codes count as unset.
+    pub(crate) fn status(view: &SpanView<'_>) -> SpanStatus {
+        by_code(&SpanStatus::ALL, view.status_code)
+    }
+
+    fn events(&self) -> &[EventView<'a>] {
+        self.events.get_or_init(|| valid(self.view.events()))
+    }
+
+    /// Passes the attributes of a scope to `read`. `index` selects the event.
+    fn with_pairs<T>(
+        &self,
+        scope: AttributeScope,
+        index: usize,
+        read: impl FnOnce(&[KeyValueView<'a>]) -> T,
+    ) -> T {
+        match scope {
+            AttributeScope::Span => {
+                read(self.attributes.get_or_init(|| valid(self.view.attributes())))
+            }
+            AttributeScope::Resource => read(self.resource),
+            AttributeScope::Instrumentation => {
+                read(&valid(self.scope.iter().flat_map(ScopeView::attributes)))
+            }
+            AttributeScope::Event => {
+                read(&valid(self.events().get(index).into_iter().flat_map(EventView::attributes)))
+            }
+            AttributeScope::Link => read(&[]),
+        }
+    }
+
+    fn find(&self, scope: AttributeScope, index: usize, name: &str) -> Option<AnyValueView<'a>> {
+        self.with_pairs(scope, index, |all| Some(all.iter().find(|pair| pair.key == name)?.value))
+    }
+}
+
+fn by_code<T: Copy>(all: &[T], code: i32) -> T {
+    *usize::try_from(code).ok().and_then(|at| all.get(at)).unwrap_or(&all[0])
+}
+
+/// As in a search, bytes and maps exist, but equal nothing.
+fn to_static(value: AnyValueView<'_>) -> Option<Static> {
+    Some(match value {
+        AnyValueView::Empty => return None,
+        AnyValueView::String(text) => Static::string(text),
+        AnyValueView::Bool(truth) => Static::Bool(truth),
+        AnyValueView::Int(number) => Static::Int(number),
+        AnyValueView::Double(number) => Static::Float(number),
+        AnyValueView::Array(raw) => {
+            use AnyValueView::{Array, Bytes, KeyValueList};
+            let is_scalar =
+                |of: &AnyValueView<'_>| !matches!(of, Array(_) | Bytes(_) | KeyValueList(_));
+            let scalars = array_elements(raw).filter_map(Result::ok).filter(is_scalar);
+            Static::Array(scalars.filter_map(to_static).collect())
+        }
+        AnyValueView::KeyValueList(_) | AnyValueView::Bytes(_) => Static::Array(Vec::new()),
+    })
+}
+
+impl SpanValues for ArrivingSpan<'_> {
+    fn attribute(&self, scope: AttributeScope, name: &str) -> Option<Static> {
+        to_static(self.find(scope, 0, name)?)
+    }
+
+    fn intrinsic(&self, intrinsic: Intrinsic) -> Option<Static> {
+        Some(match intrinsic {
+            Intrinsic::Name => Static::string(self.view.name),
+            Intrinsic::Kind => Static::Kind(by_code(&SpanKind::ALL, self.view.kind)),
+            Intrinsic::Status => Static::Status(ArrivingSpan::status(&self.view)),
+            Intrinsic::StatusMessage => Static::string(self.view.status_message),
+            Intrinsic::Duration => Static::duration(self.view.duration_nanos()),
+            Intrinsic::InstrumentationName => Static::string(self.scope?.name),
+            Intrinsic::InstrumentationVersion => Static::string(self.scope?.version),
+            _ => return None,
+        })
+    }
+
+    fn event_count(&self) -> usize {
+        self.events().len()
+    }
+
+    fn event_attribute(&self, event: usize, name: &str) -> Option<Static> {
+        to_static(self.find(AttributeScope::Event, event, name)?)
+    }
+
+    fn event_intrinsic(&self, event: usize, intrinsic: Intrinsic) -> Option<Static> {
+        let event = self.events().get(event).filter(|_| intrinsic == Intrinsic::EventName)?;
+        Some(Static::string(event.name))
+    }
+
+    fn link_count(&self) -> usize {
+        0
+    }
+
+    fn link_attribute(&self, _: usize, _: &str) -> Option<Static> {
+        None
+    }
+
+    fn link_intrinsic(&self, _: usize, _: Intrinsic) -> Option<Static> {
+        None
+    }
+
+    fn parent_attribute(&self, _: AttributeScope, _: &str) -> Option<Static> {
+        None
+    }
+
+    fn visit_attributes(
+        &self,
+        scope: AttributeScope,
+        index: usize,
+        visit: &mut dyn FnMut(&str, Static),
+    ) {
+        self.with_pairs(scope, index, |all| {
+            for pair in all {
+                to_static(pair.value).into_iter().for_each(|value| visit(pair.key, value));
+            }
+        });
+    }
+}
