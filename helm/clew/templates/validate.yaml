@@ -195,7 +195,7 @@
   {{- end -}}
 {{- end -}}
 {{- if ne .Values.configStorageType "Secret" -}}
-  {{- range regexFindAll "(?i)\"(authorization|hash_key)\":\"[^\"]+" (toJson .Values.config) -1 -}}
+  {{- range regexFindAll "(?i)\"(authorization|hash_key|client_secret)\":\"[^\"]+" (toJson .Values.config) -1 -}}
     {{- if not (contains "${" .) -}}
       {{- fail (printf "config: %s is a credential, and would be in a ConfigMap. Write ${NAME} instead, and set that variable from a secret with global.extraEnv" (regexFind "\\w+" .)) -}}
     {{- end -}}

@@ -2,23 +2,27 @@
 //! decisions.
 
 mod audit;
+mod cookies;
 mod file;
 mod keys;
+mod oidc_client;
 mod port;
 mod refusal;
 mod resource_metadata;
+pub(crate) mod sign_in;
 mod single_tenant;
 
 use std::collections::HashMap;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use axum::Router;
 use axum::extract::{Request, State};
+use axum::http::header::USER_AGENT;
 use axum::http::request::Parts;
-use axum::http::{HeaderMap, StatusCode, Version};
+use axum::http::{HeaderMap, HeaderValue, StatusCode, Version};
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
+use axum::{Extension, Router};
 use clew_access::{
     AccessDenial, AccessRequirement, AllowedHosts, AnonymousAccess, Authenticator, Credential,
     Credentials, JwtIssuer, RouteTable, SigningKeys, TokenHash, WRITE, check_site, has_admin_token,
@@ -29,14 +33,16 @@ use clew_config::ConfigError;
 use clew_config::watched_file::WatchedFile;
 use clew_net::http_server::ConnectionId;
 use clew_net::tls::ClientNames;
-use clew_runtime::{Clock, Deps, StopToken};
+use clew_runtime::{Clock, Deps, Rng, StopToken};
 use clew_wiring::{Config, PublicServices, Role, WriteGate, is_exposed};
 use parking_lot::Mutex;
 use prometheus::IntCounterVec;
 
 use self::audit::{AuditedRequest, peer_address};
+pub(crate) use self::cookies::SessionCookie;
 use self::file::AccessFile;
 use self::keys::JwksSource;
+use self::oidc_client::OidcClient;
 pub(crate) use self::port::PortKind;
 use self::resource_metadata::ProtectedResourceMetadata;
 use self::single_tenant::SingleTenantGuard;
@@ -46,6 +52,9 @@ use crate::protocol_ports::enabled_ports;
 /// How long repeated refusals with the same reason are not logged. The metric counts all.
 const LOG_SUPPRESSION_PERIOD: Duration = Duration::from_secs(60);
 
+/// Tells the web UI to sign in. `Basic` would make the browser ask for a password instead.
+const SIGN_IN_CHALLENGE: &str = "Bearer realm=\"Clew\", sign_in=\"true\"";
+
 /// Decides who may use the public ports. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct AccessControl(Arc<AccessGuard>);
@@ -54,6 +63,8 @@ struct AccessGuard {
     file: Option<AccessFile>,
     /// The identity provider, and the source of its keys.
     issuer: Option<(JwtIssuer, JwksSource)>,
+    /// Only together with `issuer`.
+    oidc: Option<OidcClient>,
     metadata: Option<ProtectedResourceMetadata>,
     /// The rules that apply if there is neither a file nor a provider.
     anonymous: Option<AnonymousAccess>,
@@ -64,11 +75,13 @@ struct AccessGuard {
     /// Whether other machines can reach a public port.
     is_exposed: bool,
     ui_url: String,
+    api_prefix: String,
     /// Only without multitenancy. It is set before any route with data is served.
     single_tenant: OnceLock<SingleTenantGuard>,
     routes: RouteTable,
     writes: WriteGate,
     clock: Clock,
+    rng: Rng,
     refused: IntCounterVec,
     /// When each denial reason and token warning was last logged. Both come from the settings and
     /// the code, so their number is bounded.
@@ -109,6 +122,7 @@ impl AccessControl {
                  server.tls.client_ca_file or, in the Helm chart, server.tls.clientSecret"
             );
         }
+        let oidc = OidcClient::new(&config.access, http_client.clone(), &deps.clock)?;
         let issuer = issuer.map(|issuer| {
             JwksSource::new(&config.access.jwt, http_client, deps).map(|source| (issuer, source))
         });
@@ -121,14 +135,18 @@ impl AccessControl {
             hosts,
             is_exposed,
             ui_url: ui_url.clone(),
+            api_prefix: config.querier.http_api_prefix.clone(),
             single_tenant: OnceLock::new(),
             writes,
             routes: RouteTable::new(
                 crate::status::route_access(),
                 &config.querier.http_api_prefix,
                 config.access.anonymous_status,
-            ),
+            )
+            .with_anonymous_ui(oidc.is_some()),
+            oidc,
             clock: deps.clock.clone(),
+            rng: deps.rng.clone(),
             refused,
             logged: Mutex::default(),
         })))
@@ -164,6 +182,8 @@ impl AccessControl {
 
     /// Wraps the routes of a port in the authorization middleware.
     pub(crate) fn guard(&self, port: PortKind, router: Router) -> Router {
+        let router =
+            if port == PortKind::Api { router.layer(Extension(self.clone())) } else { router };
         router.layer(from_fn_with_state((self.0.clone(), port), authorize_request))
     }
 }
@@ -217,44 +237,61 @@ async fn authorize_request(
         return response;
     }
     let requirement = port.requirement(&guard.routes, &head.method, head.uri.path());
+    let has_sign_in = port == PortKind::Api && guard.oidc.is_some();
+    if has_sign_in {
+        cookies::use_session_cookie(&mut head);
+    }
+    let change = requirement.filter(|needs| needs.is_change());
     match guard.admit(port, requirement, &mut head).await {
         // The permission of a route says whether it writes, so no route can go around the gate.
-        Ok(true) if requirement.is_some_and(|needs| needs == WRITE || needs.is_change()) => {
-            let audited = head.extensions.remove::<AuditedRequest>();
+        Ok(Some(who)) if requirement == Some(WRITE) || change.is_some() => {
+            let audited = change.map(|needs| {
+                let audited = AuditedRequest::new(&who, &mut head);
+                audited.log_start(needs);
+                audited
+            });
             let request = Request::from_parts(head, body);
             let response = guard.writes.pass(request, |request| next.run(request)).await;
             if let Some(audited) = audited {
-                audited.log_outcome(response.status());
+                audited.end(response.status());
             }
             response
         }
-        Ok(true) => next.run(Request::from_parts(head, body)).await,
-        Ok(false) => (StatusCode::NOT_FOUND, "no such path\n").into_response(),
+        Ok(Some(_)) => next.run(Request::from_parts(head, body)).await,
+        Ok(None) => (StatusCode::NOT_FOUND, "no such path\n").into_response(),
         Err(denial) => {
             guard.record_denial(&denial, &head);
+            // Strangers are left out, because they could fill the log.
+            if let Some(who) = change.and(head.extensions.get::<Arc<Credential>>().cloned()) {
+                AuditedRequest::new(&who.name, &mut head).end(denial.status());
+            }
+            let agent = head.headers.get(USER_AGENT).filter(|_| has_sign_in);
+            let sign_in = agent.filter(|agent| agent.as_bytes().starts_with(b"Mozilla/"));
             let challenge = metadata.and_then(|metadata| metadata.challenge(&head));
+            let challenge =
+                challenge.or(sign_in.map(|_| HeaderValue::from_static(SIGN_IN_CHALLENGE)));
             refusal::denial_response(port, &denial, challenge, (head, body), &guard.clock).await
         }
     }
 }
 
 impl AccessGuard {
-    /// Authenticates and authorizes a request. Returns `false` if its path is not in the route
-    /// table.
+    /// Authenticates and authorizes a request. Returns who has asked, or `None` if the path is not in
+    /// the route table.
     async fn admit(
         &self,
         port: PortKind,
         requirement: Option<AccessRequirement>,
         head: &mut Parts,
-    ) -> Result<bool, AccessDenial> {
+    ) -> Result<Option<String>, AccessDenial> {
         if requirement == Some(AccessRequirement::Nothing) {
-            return Ok(true);
+            return Ok(Some(String::new()));
         }
         let who = match &self.anonymous {
             Some(anonymous) => self.admit_anonymous(anonymous, port, requirement, head)?.into(),
             None => match self.admit_credential(requirement, head).await? {
                 Some(who) => who,
-                None => return Ok(false),
+                None => return Ok(None),
             },
         };
         if let Some(requirement) = requirement {
@@ -262,11 +299,8 @@ impl AccessGuard {
             if let Some(single_tenant) = self.single_tenant.get() {
                 single_tenant.check(requirement, &head.headers).await?;
             }
-            if let Some(audited) = audit::log_change(&who, requirement, head) {
-                head.extensions.insert(audited);
-            }
         }
-        Ok(true)
+        Ok(Some(who))
     }
 
     /// Decides while access control is off. Returns who has asked, for the log.
@@ -309,10 +343,9 @@ impl AccessGuard {
             tracing::warn!(who = who.name, "{warning}");
         }
         let Some(requirement) = requirement else { return Ok(None) };
+        head.extensions.insert(who.clone());
         who.authorize(requirement, &mut head.headers)?;
-        let name = who.name.clone();
-        head.extensions.insert(who);
-        Ok(Some(name))
+        Ok(Some(who.name.clone()))
     }
 
     /// Authenticates a request, and refreshes the keys if its token needs an unknown one.

@@ -8,6 +8,8 @@ use clew_api::status::SessionResponse;
 use clew_model::TENANT_HEADER;
 use clew_wiring::Config;
 
+use crate::access::SessionCookie;
+
 /// Describes the caller of a request.
 ///
 /// Only tenants that the caller's own credential names are listed. Behind a proxy that assigns the
@@ -25,6 +27,7 @@ pub(crate) fn describe(config: &Config, request: &Parts) -> SessionResponse {
     let tenant = request.headers.get(TENANT_HEADER).and_then(|value| value.to_str().ok());
     SessionResponse {
         user: credential.map(|credential| credential.name.clone()),
+        can_sign_out: request.extensions.get::<SessionCookie>().map(|_| true),
         multitenancy_enabled: config.multitenancy_enabled,
         tenant: tenant.map(str::to_owned),
         tenants,

@@ -1,5 +1,5 @@
 //! The routes of the API port that every process has, whatever its roles: readiness, metrics,
-//! status, session, flush and import. The query API is added once the querier is built.
+//! status, session, sign-in, flush and import. The query API is added once the querier is built.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -19,6 +19,7 @@ use clew_status::{cluster, fetch_status, verdict};
 use clew_wiring::{Config, PublicServices, Surveyor, is_grpc};
 use tower::ServiceExt;
 
+use crate::access::sign_in;
 use crate::import::ImportService;
 use crate::session;
 
@@ -110,7 +111,7 @@ enum MountPoint {
 fn routes() -> Vec<(MountPoint, Route<MethodRouter<ProcessStatus>>)> {
     use AccessRequirement::{Cluster, Nothing, SignIn};
     use MountPoint::{Both, Prefix, Root};
-    vec![
+    let mut routes = vec![
         (Root, Route::new("/ready", Nothing, get(ready))),
         (Root, Route::new("/metrics", MONITOR, get(metrics))),
         (Both, Route::new("/status", MONITOR, get(status))),
@@ -126,7 +127,9 @@ fn routes() -> Vec<(MountPoint, Route<MethodRouter<ProcessStatus>>)> {
         (Root, Route::new("/v1/logs", WRITE, any(misdirected_otlp))),
         (Prefix, Route::new("/api/session", SignIn, get(session))),
         (Prefix, Route::new("/api/import", WRITE, post(import))),
-    ]
+    ];
+    routes.extend(sign_in::routes().map(|route| (Prefix, route)));
+    routes
 }
 
 /// Who may use each route of the API port.

@@ -16,6 +16,7 @@ use futures::future::join_all;
 use tokio::sync::watch;
 use tonic::{Request, Response, Status};
 
+use crate::audit::AuditedCall;
 use crate::bootstrap::hello;
 use crate::leader::is_forwarded;
 use crate::member::{Metastore, MetastoreDeps};
@@ -181,8 +182,10 @@ impl CatalogService for AwaitingRestore {
         &self,
         request: Request<RestoreRequest>,
     ) -> Result<Response<RestoreResponse>, Status> {
+        let audited = AuditedCall::new(&request, None, "Restore");
         let (awaiting, request) = (self.clone(), request.into_inner());
-        run_detached(&self.0.source.deps, async move { awaiting.do_restore(request).await }).await
+        let restore = async move { awaiting.do_restore(request).await };
+        AuditedCall::around(audited, Box::pin(run_detached(&self.0.source.deps, restore))).await
     }
 }
 
@@ -260,7 +263,9 @@ impl CatalogService for Metastore {
         &self,
         request: Request<RestoreRequest>,
     ) -> Result<Response<RestoreResponse>, Status> {
+        let audited = AuditedCall::new(&request, None, "Restore");
         let (metastore, request) = (self.clone(), request.into_inner());
-        run_detached(&self.0.deps, async move { metastore.recover(request).await }).await
+        let recover = async move { metastore.recover(request).await };
+        AuditedCall::around(audited, Box::pin(run_detached(&self.0.deps, recover))).await
     }
 }

@@ -27,6 +27,7 @@ use futures::future::BoxFuture;
 use tonic::{Request, Response, Status};
 
 use crate::MetastoreError;
+use crate::audit::AuditedCall;
 use crate::heartbeats::LastHeartbeat;
 use crate::leader::{forwarded, is_forwarded};
 use crate::levels::{decode_feature_range, encode_feature_range};
@@ -206,12 +207,22 @@ impl MetastoreService for Metastore {
         request: Request<ApplyRequest>,
     ) -> Result<Response<ApplyResponse>, Status> {
         let is_forwarded = is_forwarded(request.metadata());
-        let command = request.into_inner().command;
+        let command = request.get_ref().command.clone();
+        let decoded = CatalogCommand::decode(&command).ok().map(|(_, command)| command);
+        let audited = decoded.as_ref().and_then(|command| {
+            self.0.inspect(|state| AuditedCall::of_command(&request, command, state))
+        });
         self.instrumented("apply", async {
-            if !self.0.multitenancy_enabled {
-                refuse_other_tenants(&command)?;
+            let applied = match decoded.and_then(other_tenant) {
+                Some(tenant) if !self.0.multitenancy_enabled => {
+                    Err(MetastoreError::NoMultitenancy(tenant))
+                }
+                _ => self.0.apply(command, is_forwarded).await,
+            };
+            if let Some(audited) = audited {
+                audited.end(&applied.as_ref().map(|(_, outcome)| outcome));
             }
-            let (revision, outcome) = self.0.apply(command, is_forwarded).await?;
+            let (revision, outcome) = applied?;
             Ok(ApplyResponse { revision, outcome: Bytes::from(outcome.encode()) })
         })
         .await
@@ -222,16 +233,15 @@ impl MetastoreService for Metastore {
     }
 }
 
-/// Refuses a retention or limits that would apply to nothing. They can still be removed.
-fn refuse_other_tenants(command: &[u8]) -> Result<(), MetastoreError> {
-    let tenant = match CatalogCommand::decode(command) {
-        Ok((_, CatalogCommand::SetTenant(set))) if set.settings != Default::default() => set.tenant,
-        Ok((_, CatalogCommand::SetTenantLimits(set))) if set.limits != Default::default() => {
-            set.tenant
-        }
-        _ => return Ok(()),
+/// The tenant of a retention or of limits that would apply to nothing without multitenancy. They can
+/// still be removed.
+fn other_tenant(command: CatalogCommand) -> Option<TenantId> {
+    let tenant = match command {
+        CatalogCommand::SetTenant(set) if set.settings != Default::default() => set.tenant,
+        CatalogCommand::SetTenantLimits(set) if set.limits != Default::default() => set.tenant,
+        _ => return None,
     };
-    if tenant == TenantId::single() { Ok(()) } else { Err(MetastoreError::NoMultitenancy(tenant)) }
+    (tenant != TenantId::single()).then_some(tenant)
 }
 
 #[tonic::async_trait]
@@ -271,7 +281,8 @@ impl ClusterService for Metastore {
         request: Request<TrustClockRequest>,
     ) -> Result<Response<ClockStatus>, Status> {
         let is_forwarded = is_forwarded(request.metadata());
-        self.instrumented("trust_clock", async {
+        let audited = AuditedCall::new(&request, None, "TrustClock");
+        let trusted = self.instrumented("trust_clock", async {
             let call = |channel| async move {
                 let mut client = ClusterServiceClient::new(channel);
                 client.trust_clock(forwarded(TrustClockRequest {})).await
@@ -280,8 +291,8 @@ impl ClusterService for Metastore {
                 Some(response) => Ok(response),
                 None => Ok(self.0.trust_clock()),
             }
-        })
-        .await
+        });
+        AuditedCall::around(audited, trusted).await
     }
 
     async fn status(

@@ -10,7 +10,7 @@ use std::time::Duration;
 use axum::extract::{Path, State};
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::any;
-use clew_access::{Credential, OPERATE, READ, Route};
+use clew_access::{ChangedValues, Credential, OPERATE, READ, Route};
 use clew_api::diagnose::CauseReport;
 use clew_api::incidents::{
     FaultState, INCIDENTS_LIMIT, IncidentReport, IncidentsQuery, IncidentsResponse, RoutineReport,
@@ -336,7 +336,7 @@ async fn accept(
         if let Some(message) = refusal(&update.await?.ok_or_else(|| not_found(id))?, owner) {
             return Err(ApiError::new(StatusCode::CONFLICT, message));
         }
-        tracing::info!(%tenant, incident = %id, who, "incident accepted as the new normal");
+        ChangedValues::record(&head, "open", serde_json::json!({"accepted": {"owner": owner}}));
         // The caller may lack the permission to read it.
         Ok(StatusCode::NO_CONTENT.into_response())
     })

@@ -9,7 +9,7 @@ use axum::body::Bytes;
 use axum::extract::{Path, State};
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::any;
-use clew_access::{Credential, MUTE, Route};
+use clew_access::{ChangedValues, Credential, MUTE, Route};
 use clew_api::errors::ErrorGroupSummary;
 use clew_api::mutes::{MUTES_PATH, MuteList, MuteReport, MuteRequest};
 use clew_incident::{MuteRule, MuteSubject};
@@ -62,7 +62,7 @@ async fn list_or_add(State(api): State<Arc<QuerierState>>, head: Parts, body: By
                         .map_err(|error| ApiError::bad_request(format!("invalid rule: {error}")))?;
                 request.author = caller(&head).map(str::to_owned).or(request.author);
                 let rule = Box::pin(api.ruler.add_mute(&tenant, request)).await?;
-                tracing::info!(%tenant, mute = rule.id, who = rule.author, "a mute rule was added");
+                ChangedValues::record(&head, (), rule.to_report());
                 let check = Box::pin(api.ruler.check_mute_filter(&tenant, &rule));
                 let warning = match api.deps.clock.timeout(CHECK_TIMEOUT, check).await {
                     Some(Ok(warning)) => warning,
@@ -88,16 +88,17 @@ async fn remove(
     run_limited(&api, "unmute", &head.headers, async {
         require_method(&head.method, Method::DELETE)?;
         let tenant = single_tenant(&head.headers, &api.config, SEVERAL_TENANTS)?;
-        if !api.ruler.mutes(&tenant).await?.iter().any(|rule| rule.id == id) {
+        let Some(rule) = api.ruler.mutes(&tenant).await?.into_iter().find(|rule| rule.id == id)
+        else {
             let message = "there is no such mute rule; it may have ended, or be another tenant's";
             return Err(ApiError::new(StatusCode::NOT_FOUND, message));
-        }
+        };
+        ChangedValues::record(&head, rule.to_report(), ());
         let Ok(number) = u64::from_str_radix(&id, 16) else {
             let message = "this rule is in querier.incidents.mutes: remove it there";
             return Err(ApiError::new(StatusCode::CONFLICT, message));
         };
         Box::pin(api.ruler.remove_mute(&tenant, number)).await?;
-        tracing::info!(%tenant, mute = id, who = caller(&head), "a mute rule was removed");
         Ok(StatusCode::NO_CONTENT.into_response())
     })
     .await

@@ -27,7 +27,10 @@ const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; i
 
 /// Browsers ask for credentials when they load the page, and send them from then on.
 pub(crate) fn routes() -> Vec<ApiRoute> {
-    vec![Route::new("/", SignIn, get(page)), Route::new("/ui/{build}/{file}", SignIn, get(file))]
+    vec![
+        Route::new("/", SignIn, get(page)).ui_file(),
+        Route::new("/ui/{build}/{file}", SignIn, get(file)).ui_file(),
+    ]
 }
 
 /// The page is at `prefix` followed by a slash.

@@ -10,6 +10,7 @@ use serde::de::DeserializeOwned;
 
 use crate::address::without_credentials;
 use crate::cli::{ApiArgs, CallerArgs, LoginArgs};
+use crate::saved_login::SavedLogin;
 use crate::terminal::{escape, escape_lines};
 
 /// Maximum size of a response, in bytes.
@@ -20,11 +21,14 @@ pub(crate) struct ApiClient<'a> {
     client: Client,
     base: Url,
     args: &'a ApiArgs,
+    login: Option<SavedLogin>,
 }
 
 impl<'a> ApiClient<'a> {
     pub(crate) fn new(args: &'a ApiArgs) -> Result<Self, String> {
-        Ok(ApiClient { base: args.server.parse()?, client: client(&args.caller.login)?, args })
+        let (base, client) = (args.server.parse()?, client(&args.caller.login)?);
+        let login = SavedLogin::unless_given(&client, &base, &args.caller.login);
+        Ok(ApiClient { client, base, args, login })
     }
 
     /// A request with the caller's tenant and token.
@@ -40,9 +44,14 @@ impl<'a> ApiClient<'a> {
         with_credentials(request, &self.args.caller)
     }
 
+    /// Adds the token of `clew login`. [`ApiClient::send`] does this itself.
+    pub(crate) async fn authorize(&self, request: RequestBuilder) -> RequestBuilder {
+        Box::pin(SavedLogin::authorize(self.login.as_ref(), request)).await
+    }
+
     /// The response with any status, unless it is from another port.
     pub(crate) async fn send(&self, request: RequestBuilder) -> Result<BufferedResponse, String> {
-        let response = http::send(request, RESPONSE_BYTES_MAX).await;
+        let response = http::send(self.authorize(request).await, RESPONSE_BYTES_MAX).await;
         let response = response.map_err(|error| self.with_address(&error))?;
         RequiredPort::API.check(&response.headers).map_err(|error| self.with_address(&error))?;
         Ok(response)
@@ -96,7 +105,9 @@ pub(crate) fn unexpected_response(cause: &dyn std::fmt::Display) -> String {
 pub(crate) fn describe_error(status: u16, text: &str, caller: &CallerArgs) -> String {
     let hint = match (status, text == "no org id") {
         (401, true) if caller.tenant.is_none() => ": select a tenant with --tenant or CLEW_TENANT",
-        (401, false) if caller.login.token.is_none() => ": set --token or CLEW_TOKEN",
+        (401, false) if caller.login.token.is_none() => {
+            ": set --token or CLEW_TOKEN, or run `clew login`"
+        }
         _ => "",
     };
     format!("{status}: {}{hint}", escape_lines(text))
@@ -153,7 +164,10 @@ mod tests {
         let mut caller = CallerArgs::default();
         let tenant = "401: no org id: select a tenant with --tenant or CLEW_TENANT";
         assert_eq!(describe_error(401, "no org id", &caller), tenant);
-        assert_eq!(describe_error(401, "no", &caller), "401: no: set --token or CLEW_TOKEN");
+        assert_eq!(
+            describe_error(401, "no", &caller),
+            "401: no: set --token or CLEW_TOKEN, or run `clew login`"
+        );
         caller.tenant = Some("a".to_owned());
         caller.login.token = Some("t".to_owned().into());
         assert_eq!(describe_error(401, "no org id", &caller), "401: no org id");

@@ -130,7 +130,7 @@ async fn download(
     let mut parameters = export_parameters(args, format);
     parameters
         .extend(range.iter().chain(&scope).map(|(name, text)| (name.as_str(), text.as_str())));
-    let request = client.request(Method::GET, "/api/export", &parameters);
+    let request = client.authorize(client.request(Method::GET, "/api/export", &parameters)).await;
     let mut credentials = SentCredentials::default();
     let mut response = execute(request, &mut credentials).await.map_err(|error| causes(&error))?;
     RequiredPort::API.check(response.headers()).map_err(|error| client.with_address(&error))?;

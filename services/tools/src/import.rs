@@ -26,6 +26,7 @@ use crate::api_client::{client, describe_error, join_path, ui_link, with_credent
 use crate::cli::{ApiArgs, CallerArgs, ImportArgs};
 use crate::errors::pluralize;
 use crate::query::{QueryCommandError, ResultStatus};
+use crate::saved_login::SavedLogin;
 use crate::terminal::{escape, format_json, print_note};
 
 pub(crate) const LIMITS: ImportLimits = ImportLimits {
@@ -200,6 +201,7 @@ pub(crate) struct HttpTransport {
     logs_url: Url,
     port: RequiredPort,
     caller: CallerArgs,
+    login: Option<SavedLogin>,
     progress: ProgressBar,
 }
 
@@ -213,10 +215,14 @@ impl HttpTransport {
                 Ok(join_path(&url("--otlp-url", otlp)?, signal.path(), &[]))
             }
         };
+        let client = client(&api.caller.login)?;
+        let server = api.server.parse().ok().filter(|_| otlp_url.is_none());
         Ok(HttpTransport {
+            login: server
+                .and_then(|url| SavedLogin::unless_given(&client, &url, &api.caller.login)),
             traces_url: destination(Signal::Traces).map_err(QueryCommandError::Invalid)?,
             logs_url: destination(Signal::Logs).map_err(QueryCommandError::Invalid)?,
-            client: client(&api.caller.login)?,
+            client,
             port: if otlp_url.is_some() { RequiredPort::OTLP } else { RequiredPort::API },
             caller: api.caller.clone(),
             progress: ProgressBar::hidden(),
@@ -232,6 +238,7 @@ impl PushTransport for HttpTransport {
             Signal::Logs => &self.logs_url,
         };
         let request = with_credentials(self.client.post(url.clone()), &self.caller);
+        let request = Box::pin(SavedLogin::authorize(self.login.as_ref(), request)).await;
         let response = PushResponse::fetch(request, body).await?;
         self.port.check(&response.headers).map_err(PushFailure::without_response)?;
         Ok(response)

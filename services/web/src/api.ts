@@ -5,6 +5,7 @@ import { maxAge, requireFreshResults } from './freshness.ts';
 import type { MatchedTrace, SearchResponse } from './generated/api.ts';
 import { tenant } from './route.ts';
 import { scopeQuery } from './scope.ts';
+import { renewSignIn, requireSignIn, wantsSignIn } from './sign-in.ts';
 import type { Span } from './time.ts';
 
 export type Parameters = Record<string, string | string[] | number | boolean | undefined>;
@@ -61,7 +62,7 @@ export interface Options {
   replaces?: string | null | undefined;
 }
 
-/** The response to a request; throws a `Refusal` unless it is a success. Asks for the admin token if need be. */
+/** The response to a request; throws a `Refusal` unless it is a success. Signs in or asks for the admin token if need be. */
 export async function request(
   path: string,
   parameters: Parameters,
@@ -69,13 +70,23 @@ export async function request(
 ): Promise<Response> {
   // The browser's history can lead to another tenant while the prompt is open.
   const fixed = { ...options, tenant: options.tenant ?? tenant.value };
-  let wasAsked = false;
+  let [wasAsked, wasRenewed] = [false, false];
   for (;;) {
     const token = adminToken.peek();
     const response = await send(address(path, parameters), fixed, token);
     if (response.ok) return response;
     const text = (await response.text()).trim();
     const refusal = new Refusal(response.status, text || `${response.status} ${response.statusText}`);
+    if (wantsSignIn(response)) {
+      // A token from before the server had a sign-in would hide the cookies.
+      adminToken.value = '';
+      const renewed = wasRenewed ? response : await renewSignIn();
+      wasRenewed = true;
+      if (renewed.ok) continue;
+      if (renewed.status !== 401) throw new Refusal(renewed.status, await renewed.text());
+      requireSignIn();
+      throw new Refusal(401, 'You need to sign in.');
+    }
     if (!wantsAdminToken(response)) throw refusal;
     // Another request has got a token meanwhile, or has found this one to be wrong.
     if (adminToken.peek() !== token) continue;

@@ -3,11 +3,13 @@ import { computed, signal } from '@preact/signals';
 import { json } from './api.ts';
 import type { SessionResponse } from './generated/api.ts';
 import { logsPattern } from './settings.ts';
+import { returnFromSignIn } from './sign-in.ts';
 
 /** Undefined until it is loaded, and if that has failed. Pages work without it. */
 export const session = signal<SessionResponse | undefined>(undefined);
 
 export async function loadSession(): Promise<void> {
+  returnFromSignIn();
   session.value = await json<SessionResponse>('api/session', {}, { tenant: '' }).catch(() => undefined);
 }
 

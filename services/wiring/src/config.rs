@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use clap::ValueEnum;
 use clew_access::{JwtIssuer, Permission};
-use clew_config::ConfigError;
+use clew_config::{ConfigError, Secret};
 use clew_model::TenantId;
 use clew_model::semconv::CountingRules;
 use clew_model::tenant::check_rule_tenants;
@@ -151,6 +151,20 @@ pub struct AccessConfig {
     /// Serve `/metrics` and `/status` without credentials.
     pub anonymous_status: bool,
     pub jwt: clew_access::JwtConfig,
+    pub sign_in: SignInConfig,
+}
+
+/// Lets people sign in to the web UI and to `clew login` at the provider `access.jwt.issuer`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct SignInConfig {
+    /// Clew's client ID at the provider. It also counts as an `access.jwt.audience`. Empty: no sign-in.
+    pub client_id: String,
+    /// Empty for a public client.
+    pub client_secret: Secret,
+    /// The scopes to ask for besides `openid`. Empty: those of `email`, `profile` and
+    /// `offline_access` that the provider supports.
+    pub scopes: Vec<String>,
 }
 
 impl Default for AccessConfig {
@@ -162,6 +176,7 @@ impl Default for AccessConfig {
             allowed_hosts: Vec::new(),
             anonymous_status: false,
             jwt: clew_access::JwtConfig::default(),
+            sign_in: SignInConfig::default(),
         }
     }
 }
@@ -169,7 +184,9 @@ impl Default for AccessConfig {
 impl AccessConfig {
     /// The identity provider whose tokens give access, if there is one.
     pub fn issuer(&self, multitenancy: bool) -> Result<Option<JwtIssuer>, ConfigError> {
-        let made = JwtIssuer::new(&self.jwt, multitenancy);
+        let mut jwt = self.jwt.clone();
+        jwt.audience.extend(Some(self.sign_in.client_id.clone()).filter(|id| !id.is_empty()));
+        let made = JwtIssuer::new(&jwt, multitenancy);
         made.map_err(|(key, message)| config_error(&format!("access.jwt.{key}"), &message))
     }
 }

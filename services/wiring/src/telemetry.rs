@@ -192,11 +192,14 @@ fn normalize_levels(filter: &str) -> String {
 
 /// The filter of `log_level`. openraft logs every step of an election as INFO, and every node that
 /// does not respond as ERROR, many times a second; `clew_raft` logs what matters of this. rmcp logs
-/// a client that leaves as ERROR. To see the messages of either, ask for them by name.
+/// a client that leaves as ERROR. To see the messages of either, ask for them by name. The audit log,
+/// too, only has another level if it is named.
 fn log_filter(level: &str) -> Result<EnvFilter, tracing_subscriber::filter::ParseError> {
     let level = normalize_levels(level);
-    let unnamed = ["openraft", "rmcp"].into_iter().filter(|name| !level.contains(name));
-    EnvFilter::try_new(unnamed.fold(level.clone(), |filter, name| format!("{filter},{name}=off")))
+    let defaults = [("openraft", "off"), ("rmcp", "off"), ("clew::audit", "info")];
+    let unnamed = defaults.into_iter().filter(|(name, _)| !level.contains(name));
+    let add = |filter, (name, level)| format!("{filter},{name}={level}");
+    EnvFilter::try_new(unnamed.fold(level.clone(), add))
 }
 
 fn tracer_provider(

@@ -12,6 +12,10 @@ use crate::Uint64;
 pub struct SessionResponse {
     /// The name of the credentials. Null without access control.
     pub user: Option<String>,
+    /// True if the credentials are the cookies of a sign-in, and otherwise absent.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, ts(optional))]
+    pub can_sign_out: Option<bool>,
     pub multitenancy_enabled: bool,
     /// `X-Scope-OrgID` as it arrived, which a proxy may have set.
     pub tenant: Option<String>,

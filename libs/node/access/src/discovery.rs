@@ -1,12 +1,17 @@
-//! OpenID Connect Discovery: from the issuer to the address of its keys.
+//! OpenID Connect Discovery: from the issuer to the address of its keys and endpoints.
 
 use serde::Deserialize;
 
 /// What Clew needs of a provider's discovery document.
-#[derive(Deserialize)]
-struct ProviderMetadata {
+#[derive(Debug, Deserialize)]
+pub struct ProviderMetadata {
     issuer: String,
-    jwks_uri: String,
+    pub jwks_uri: String,
+    /// A provider that only issues tokens to machines, such as Kubernetes, has no endpoints.
+    pub authorization_endpoint: Option<String>,
+    pub token_endpoint: Option<String>,
+    pub revocation_endpoint: Option<String>,
+    pub scopes_supported: Option<Vec<String>>,
 }
 
 /// The address of the discovery document. Some issuers end with a slash (Auth0).
@@ -14,11 +19,11 @@ pub fn discovery_url(issuer: &str) -> String {
     format!("{}/.well-known/openid-configuration", issuer.trim_end_matches('/'))
 }
 
-/// The address of the keys in the discovery document of `issuer`.
+/// Reads the discovery document of `issuer`.
 ///
 /// # Errors
 /// If the document is invalid, or that of another issuer.
-pub fn parse_jwks_uri(document: &[u8], issuer: &str) -> Result<String, String> {
+pub fn parse_metadata(document: &[u8], issuer: &str) -> Result<ProviderMetadata, String> {
     let metadata: ProviderMetadata = serde_json::from_slice(document)
         .map_err(|error| format!("invalid discovery document: {error}"))?;
     if metadata.issuer != issuer {
@@ -27,5 +32,5 @@ pub fn parse_jwks_uri(document: &[u8], issuer: &str) -> Result<String, String> {
             metadata.issuer
         ));
     }
-    Ok(metadata.jwks_uri)
+    Ok(metadata)
 }

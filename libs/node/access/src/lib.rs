@@ -10,6 +10,7 @@
 //! - [`AnonymousAccess`] and [`AllowedHosts`] decide while access control is off.
 
 mod anonymous;
+mod audit;
 mod authentication;
 mod claims;
 mod credentials;
@@ -25,10 +26,11 @@ mod site;
 mod token;
 
 pub use anonymous::{AnonymousAccess, has_admin_token};
+pub use audit::ChangedValues;
 pub use authentication::Authenticator;
 pub use credentials::{Credential, Credentials, TenantScope};
 pub use denial::AccessDenial;
-pub use discovery::{discovery_url, parse_jwks_uri};
+pub use discovery::{ProviderMetadata, discovery_url, parse_metadata};
 pub use file::{AccessFileError, CredentialEntry, Permission};
 pub use host::{AllowedHosts, is_loopback_host, requested_host};
 pub use issuer::{JwtConfig, JwtIssuer};

@@ -41,6 +41,7 @@ pub struct RouteAccess {
     pub path: &'static str,
     get: AccessRequirement,
     other_methods: AccessRequirement,
+    is_ui_file: bool,
 }
 
 /// The declaration of a route. Routers and the [`RouteTable`] are both built from these.
@@ -52,10 +53,15 @@ pub struct Route<Handler> {
 
 impl<Handler> Route<Handler> {
     pub const fn new(path: &'static str, requirement: AccessRequirement, handler: Handler) -> Self {
-        Route {
-            access: RouteAccess { path, get: requirement, other_methods: requirement },
-            handler,
-        }
+        let (get, other_methods) = (requirement, requirement);
+        Route { access: RouteAccess { path, get, other_methods, is_ui_file: false }, handler }
+    }
+
+    /// Marks a file of the web UI, which is the same for everybody.
+    #[must_use]
+    pub const fn ui_file(mut self) -> Self {
+        self.access.is_ui_file = true;
+        self
     }
 
     /// Lets `GET` requests pass with [`READ`] instead.
@@ -72,6 +78,7 @@ pub struct RouteTable {
     table: matchit::Router<RouteAccess>,
     prefix: String,
     anonymous_status: bool,
+    anonymous_ui: bool,
 }
 
 impl RouteTable {
@@ -87,7 +94,13 @@ impl RouteTable {
             let inserted = table.insert(route.path, route);
             debug_assert!(inserted.is_ok(), "{route:?}: {inserted:?}");
         }
-        RouteTable { table, prefix: prefix.to_owned(), anonymous_status }
+        RouteTable { table, prefix: prefix.to_owned(), anonymous_status, anonymous_ui: false }
+    }
+
+    /// Serves the files of the web UI to anybody, so that it can lead them to the identity provider.
+    #[must_use]
+    pub fn with_anonymous_ui(self, anonymous_ui: bool) -> RouteTable {
+        RouteTable { anonymous_ui, ..self }
     }
 
     /// What a request to this path needs; `None` if no such route is known.
@@ -96,7 +109,8 @@ impl RouteTable {
             || path.strip_prefix(&self.prefix).map(|rest| if rest.is_empty() { "/" } else { rest });
         let route = self.find(path).or_else(|| self.find(below()?))?;
         let requirement = if method == Method::GET { route.get } else { route.other_methods };
-        let is_open = self.anonymous_status && requirement == MONITOR;
+        let is_open = self.anonymous_status && requirement == MONITOR
+            || self.anonymous_ui && route.is_ui_file;
         Some(if is_open { AccessRequirement::Nothing } else { requirement })
     }
 

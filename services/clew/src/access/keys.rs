@@ -8,7 +8,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use clew_access::{JwtConfig, SigningKeys, discovery_url, parse_jwks_uri};
+use clew_access::{JwtConfig, SigningKeys, discovery_url, parse_metadata};
 use clew_config::ConfigError;
 use clew_config::watched_file::read_small_file;
 use clew_runtime::{Clock, Deps, StopToken};
@@ -143,7 +143,7 @@ impl JwksSource {
             }
             JwksLocation::Discovery { issuer, document, http_client } => {
                 let metadata = self.fetch(http_client.as_ref(), document).await?;
-                let jwks_uri = parse_jwks_uri(&metadata, issuer)?;
+                let jwks_uri = parse_metadata(&metadata, issuer)?.jwks_uri;
                 // Plain HTTP is for a provider on this machine only.
                 let address = parse_secure_url(&jwks_uri, is_loopback(document));
                 let address = address.map_err(|message| format!("jwks_uri {message}"))?;
@@ -189,18 +189,18 @@ impl JwksLocation {
 }
 
 /// Parses an address whose responses nobody on the network can change.
-fn parse_secure_url(text: &str, allow_loopback_http: bool) -> Result<Url, String> {
+pub(super) fn parse_secure_url(text: &str, allow_loopback_http: bool) -> Result<Url, String> {
     let url = Url::parse(text).map_err(|error| format!("{text:?}: {error}"))?;
     match url.scheme() {
         "https" => Ok(url),
         "http" if allow_loopback_http && is_loopback(&url) => Ok(url),
         _ => Err(format!(
-            "{text:?}: use an https:// address, because whoever can change the keys has access"
+            "{text:?}: use an https:// address, because whoever can change its responses has access"
         )),
     }
 }
 
-fn is_loopback(url: &Url) -> bool {
+pub(super) fn is_loopback(url: &Url) -> bool {
     let host = url.host_str().unwrap_or_default().trim_matches(['[', ']']);
     host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback())
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use axum::extract::State;
 use axum::response::Response;
 use bytes::Bytes;
+use clew_access::ChangedValues;
 use clew_api::Uint64;
 use clew_api::deletions::{
     DeletionForm, DeletionList, DeletionResponse, DeletionStatus, TenantDeletion,
@@ -22,6 +23,7 @@ use clew_runtime::ServiceError;
 use clew_traceql::ParsedQuery;
 use http::request::Parts;
 use http::{Method, StatusCode};
+use serde_json::json;
 
 use super::deletion_warnings::find_warnings;
 use crate::http::admission::run_limited;
@@ -53,10 +55,10 @@ pub(crate) async fn handle_deletions(
         }
         check_allowed(&api, &head.method, Method::POST)?;
         // Proxies log URLs, so values that are to be erased are better sent in a form.
-        match parse_form(&QueryParams::from_url_and_form(&head, &body)?)? {
+        let done = match parse_form(&QueryParams::from_url_and_form(&head, &body)?)? {
             DeletionForm::Series { series: names, with_traces, dry_run } => {
                 delete_series(&api, &tenant, &SeriesDeletionRequest { names, with_traces, dry_run })
-                    .await
+                    .await?
             }
             DeletionForm::Traces { trace_ids, q, scope, range, dry_run } => {
                 let q = q.map(ParsedQuery::from);
@@ -75,9 +77,14 @@ pub(crate) async fn handle_deletions(
                     );
                     error
                 })?);
-                serialize_json(&describe(&deleted, dry_run, warnings))
+                describe(&deleted, dry_run, warnings)
             }
+        };
+        if !done.dry_run {
+            let deleted = json!({"traces": done.traces, "deletions": done.deletions});
+            ChangedValues::record(&head, deleted, ());
         }
+        serialize_json(&done)
     })
     .await
 }
@@ -153,7 +160,7 @@ async fn delete_series(
     api: &QuerierState,
     tenant: &TenantId,
     request: &SeriesDeletionRequest,
-) -> Result<Response, ApiError> {
+) -> Result<DeletionResponse, ApiError> {
     let (names, dry_run) = (&request.names, request.dry_run);
     if names.len() > DELETION_NAMES_MAX {
         return Err(ApiError::bad_request(format!(
@@ -173,7 +180,7 @@ async fn delete_series(
         body.series = Some(series.count as u64);
         body.more_series = Some(series.is_lower_bound);
     }
-    serialize_json(&body)
+    Ok(body)
 }
 
 fn describe(deleted: &DeletionResult, dry_run: bool, warnings: Vec<String>) -> DeletionResponse {
@@ -211,6 +218,11 @@ pub(crate) async fn remove_tenant(State(api): State<Arc<QuerierState>>, head: Pa
             return Err(ApiError::bad_request(message));
         }
         let deletion = api.coordinator.remove_tenant(&tenant).await?;
+        ChangedValues::record(
+            &head,
+            json!({"tenant": tenant.as_str(), "deletions": [deletion]}),
+            (),
+        );
         serialize_json(&TenantDeletion { tenant: tenant.to_string(), deletions: vec![deletion] })
     })
     .await

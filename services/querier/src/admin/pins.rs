@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use axum::extract::{Path, State};
 use axum::response::Response;
-use clew_access::Credential;
+use clew_access::ChangedValues;
 use clew_api::Uint64;
 use clew_api::params::ParamError;
 use clew_api::pins::{PinKind, PinList, PinSummary};
@@ -76,6 +76,11 @@ pub(crate) async fn handle_pin(
                 return Err(ParamError::invalid("kind", other, "use traces or incidents").into());
             }
         };
+        if matches!(head.method, Method::PUT | Method::DELETE) {
+            let was_pinned = api.coordinator.evidence(&tenant).await?.get(subject).is_some();
+            let state = |is_pinned| if is_pinned { "pinned" } else { "not pinned" };
+            ChangedValues::record(&head, state(was_pinned), state(head.method == Method::PUT));
+        }
         match head.method {
             Method::GET => {}
             Method::PUT => Box::pin(set_pin(&api, &tenant, subject)).await?,
@@ -84,10 +89,6 @@ pub(crate) async fn handle_pin(
         }
         let evidence = api.coordinator.evidence(&tenant).await?;
         let pin = evidence.get(subject).and_then(|object| summarize(&evidence, object));
-        if head.method != Method::GET {
-            let who = head.extensions.get::<Arc<Credential>>().map_or("", |who| who.name.as_str());
-            tracing::info!(%tenant, kind, id, who, pinned = pin.is_some(), "a pin was changed");
-        }
         respond(&api, &evidence, Vec::from_iter(pin))
     })
     .await

@@ -2,15 +2,14 @@
 
 use std::sync::Arc;
 
-use axum::Extension;
 use axum::body::Bytes as Body;
 use axum::extract::State;
 use axum::response::Response;
+use clew_access::ChangedValues;
 use clew_api::NumberOrText;
 use clew_api::sampling::SamplingRules;
 use clew_catalog::{SettingVersion, TenantSampling};
 use clew_engine::SearchPlan;
-use clew_net::http_server::ConnectionId;
 use clew_proto::metastore::v1::SamplingResponse;
 use clew_runtime::units::{ByteSize, HumanDuration};
 use clew_sampling::SamplingRuleSet;
@@ -50,14 +49,16 @@ fn build_response(rules: Vec<String>, budget: Option<ByteSize>) -> SamplingRules
     SamplingRules { rules, bytes_per_day, warnings }
 }
 
+fn describe_stored(stored: SamplingResponse) -> SamplingRules {
+    build_response(stored.rules, stored.bytes_per_day.map(ByteSize))
+}
+
 /// `PUT` sets the rules of a tenant, `GET` returns them, `DELETE` removes them.
 pub(crate) async fn handle_sampling(
     State(api): State<Arc<QuerierState>>,
-    connection: Option<Extension<ConnectionId>>,
     head: Parts,
     body: Body,
 ) -> Response {
-    let peer = connection.map(|Extension(id)| id.0.to_string()).unwrap_or_default();
     run_limited(&api, "sampling", &head.headers, async {
         let tenant = single_tenant(&head.headers, &api.config, SEVERAL_TENANTS)?;
         if head.method == Method::PUT {
@@ -68,12 +69,12 @@ pub(crate) async fn handle_sampling(
                 check_deletions_enabled(&api, "these rules remove traces")?;
             }
             let stored = api.coordinator.sampling(&tenant).await?;
+            ChangedValues::record(&head, stored.clone().map(describe_stored), &document);
             let stored = stored.as_ref().map_or(SettingVersion::UNSET, version_of);
             let replaces = check_precondition(&head.headers, stored, THE_RULES)?;
             let version = SettingVersion::of_sampling(&sampling.rules, sampling.bytes_per_day);
             let set = api.coordinator.set_sampling(&tenant, Some(sampling), replaces).await;
             set.map_err(change_error)?;
-            tracing::info!(%tenant, peer, rules = document.rules.len(), "sampling rules were set by API");
             return Ok(with_etag(serialize_json(&document)?, version));
         }
         if head.method != Method::GET && head.method != Method::DELETE {
@@ -84,16 +85,16 @@ pub(crate) async fn handle_sampling(
             ApiError::new(StatusCode::NOT_FOUND, message)
         })?;
         let version = version_of(&known);
-        let response =
-            serialize_json(&build_response(known.rules, known.bytes_per_day.map(ByteSize)))?;
+        let known = describe_stored(known);
+        let response = serialize_json(&known)?;
         if head.method == Method::GET {
             return Ok(with_etag(response, version));
         }
+        ChangedValues::record(&head, known, ());
         // Only the compactors know what their settings would remove.
         check_deletions_enabled(&api, "the rules in compactor.sampling would apply again")?;
         let replaces = check_precondition(&head.headers, version, THE_RULES)?;
         api.coordinator.set_sampling(&tenant, None, replaces).await.map_err(change_error)?;
-        tracing::info!(%tenant, peer, "sampling rules were removed by API");
         Ok(response)
     })
     .await

@@ -95,3 +95,24 @@ pub(crate) struct LoginArgs {
     #[arg(long = "client-cert", value_name = "FILE", env = CERTIFICATE_VARIABLE)]
     pub(crate) certificate: Option<PathBuf>,
 }
+
+#[derive(Debug, Args)]
+pub struct SignInArgs {
+    /// Only print the address to open
+    #[arg(long)]
+    pub(crate) no_browser: bool,
+    /// The port of this machine to which the browser returns, for `ssh -L`; default: any free one
+    #[arg(long, value_name = "PORT", default_value_t = 0, hide_default_value = true)]
+    pub(crate) port: u16,
+    #[command(flatten)]
+    pub(crate) connection: SignOutArgs,
+}
+
+#[derive(Debug, Args)]
+pub struct SignOutArgs {
+    #[command(flatten)]
+    pub(crate) server: ServerArgs,
+    /// PEM file with a client certificate and its key, if the server requires one
+    #[arg(long = "client-cert", value_name = "FILE", env = CERTIFICATE_VARIABLE)]
+    pub(crate) certificate: Option<PathBuf>,
+}

@@ -1,15 +1,19 @@
 // Settings of the viewer, kept in this browser.
 import type { Signal } from '@preact/signals';
 import type { ComponentChildren } from 'preact';
+import { useAction } from '../action.ts';
 import { href } from '../route.ts';
 import { session } from '../session.ts';
 import { logsPattern, theme, zone } from '../settings.ts';
+import { signOut } from '../sign-in.ts';
 import { Button } from './components.tsx';
 import { Icon } from './icon.tsx';
+import { Alert } from './notices.tsx';
 import { Popover } from './popover.tsx';
 
 export function Settings() {
   const user = session.value?.user;
+  const { run, problem } = useAction();
   const label = user ? (
     <>
       <Icon name="user" />
@@ -33,6 +37,8 @@ export function Settings() {
               Signed in as <b>{user}</b>
             </p>
           )}
+          {session.value?.can_sign_out && <Button onClick={() => run(signOut)}>Sign out</Button>}
+          <Alert class="notice bad" text={problem} />
           <Choice of={theme} title="Theme" words={{ auto: 'System', light: 'Light', dark: 'Dark' }} />
           <Choice of={zone} title="Times" words={{ local: 'Local', utc: 'UTC' }} />
           <Field
@@ -50,6 +56,9 @@ export function Settings() {
           </Field>
           <a href={href('pins')} onClick={close}>
             Pinned traces and incidents
+          </a>
+          <a href={href('failure-rules')} onClick={close}>
+            Failure rules
           </a>
           <a href={href('import')} onClick={close}>
             Import files of traces

@@ -3,6 +3,7 @@ import { Component, type ComponentChildren, type FunctionComponent } from 'preac
 import { DropZone } from '../import/drop-zone.tsx';
 import { running } from '../load.ts';
 import { environment, href, liveRange, namespace, permalink, place, refreshed, tenant } from '../route.ts';
+import { needsSignIn, signIn } from '../sign-in.ts';
 import { Button, IconButton } from './components.tsx';
 import { Copy } from './copy.tsx';
 import { Icon } from './icon.tsx';
@@ -27,6 +28,7 @@ export interface Page {
 
 export function Shell({ pages }: { pages: Page[] }) {
   const page = pages.find(({ path }) => path === place.value.page);
+  if (needsSignIn.value) return <SignInPage />;
   return (
     <>
       <Button class="skip" onClick={() => document.getElementById('main')?.focus()}>
@@ -96,6 +98,17 @@ function Navigation({ pages }: { pages: Page[] }) {
         {close => links(others, close)}
       </Popover>
     </nav>
+  );
+}
+
+function SignInPage() {
+  return (
+    <main class="empty">
+      <h1>You are not signed in to Clew</h1>
+      <Button class="primary" onClick={signIn}>
+        Sign in
+      </Button>
+    </main>
   );
 }
 

@@ -85,8 +85,8 @@ def test_the_audit_log_leaves_out_the_query_of_a_deletion(server, tokens):
 def test_sampling_rules_obey_deletions_enabled(clew):
     server = clew()
     assert send(server, "PUT", "/api/sampling", REMOVE_ALL).status == 200
-    (line,) = [line for line in server.log_text().splitlines() if "sampling rules were set" in line]
-    assert "127.0.0.1" in line
+    (line,) = [line for line in server.log_text().splitlines() if "an audited request has ended" in line]
+    assert "127.0.0.1" in line and REMOVE_ALL["rules"][0] in line
     server.kill9()
     server.settings.append("querier.deletions_enabled=false")
     server.start()

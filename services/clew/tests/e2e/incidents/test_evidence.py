@@ -272,7 +272,7 @@ def test_changes_need_a_permission_and_are_logged(clew: Start, tmp_path: Path) -
     assert [pin(server, 1, method) for method in ("GET", "PUT", "DELETE")] == [200, 403, 403]
     server.headers = otto
     assert [pin(server, 1, method) for method in ("GET", "PUT", "DELETE")] == [403, 200, 200]
-    logged = [line for line in server.log_text().splitlines() if "a pin was changed" in line]
+    logged = [line for line in server.log_text().splitlines() if "not pinned" in line]
     assert len(logged) == 2 and all("otto" in line and trace_id(1) in line for line in logged)
 
 
