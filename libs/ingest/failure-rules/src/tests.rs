@@ -1,3 +1,5 @@
+//! Rules on encoded requests, whole and damaged.
+
 use clew_model::otlp::view::status::{ERROR, OK, UNSET};
 use clew_model::otlp::writer::{SpanWriter, encode_request, encode_resource};
 use clew_model::otlp::{AnyValueView, ScanLimits, SpanView, scan};

@@ -13,8 +13,9 @@ use super::CountingRules::{self, V0, V1, V2, V3, V4, V5};
 use super::address::{
     LOCAL_HOSTS, authority, indexed_prefix, jdbc_database, join_authority, split_authority,
 };
+use super::failure_rule::FAILURE_RULE;
 use super::purpose::{is_catch_all, is_health_check};
-use super::rejection::{FAILURE_RULE, http_rejection, json_rpc_rejection, rpc_rejection};
+use super::rejection::{http_rejection, json_rpc_rejection, rpc_rejection};
 use crate::otlp::{AnyValueView, SpanView};
 
 /// The span attributes that say where a call goes, and how it was answered. Within a role, earlier ones have priority. A

@@ -7,13 +7,6 @@ use super::CountingRules::{self, V4, V5};
 use super::error::{GRPC_CODES, code_text};
 use crate::otlp::AnyValueView;
 
-/// The attribute with the name of the failure rule that has set the status of a span. Such a span has
-/// failed or succeeded, and is no rejection.
-pub const FAILURE_RULE: &str = "clew.failure_rule";
-
-/// The attribute with the status that such a span had: `unset`, `ok` or `error`.
-pub const SENT_STATUS: &str = "clew.sent_status";
-
 /// The status codes by which HTTP blames the caller.
 pub const HTTP_REJECTIONS: RangeInclusive<u16> = 400..=499;
 
