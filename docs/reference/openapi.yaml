@@ -795,7 +795,7 @@ paths:
   /api/documents:
     get:
       operationId: "listDocuments"
-      summary: "List SLOs, alert rules, boards and markers as they were written"
+      summary: "List SLOs, alert rules, boards, markers and failure rules as they were written"
       description: "SLOs from the files in `querier.slo.path` are not among them."
       tags: ["Documents"]
       x-permission: "read"
@@ -1114,6 +1114,8 @@ paths:
         - {"name":"environment","in":"query","required":false,"description":"Counts only spans of this deployment environment.","schema":{"type":"string"}}
         - {"name":"operation","in":"query","required":false,"description":"The name of the spans. `*` stands for any text.","schema":{"type":"string"}}
         - {"name":"filter","in":"query","required":false,"description":"A TraceQL filter that selects the requests instead.","schema":{"type":"string"}}
+        - {"name":"good","in":"query","required":false,"description":"A TraceQL filter for the good requests. By default, those that did not fail.","schema":{"type":"string"}}
+        - {"name":"bad","in":"query","required":false,"description":"A TraceQL filter for the bad requests, instead of `good`.","schema":{"type":"string"}}
         - {"name":"faster_than","in":"query","required":false,"description":"The longest duration of a good request, such as `500ms`.","schema":{"type":"string"}}
         - {"name":"target","in":"query","required":true,"description":"The percentage of good requests.","schema":{"type":"string"}}
       responses:
@@ -1365,7 +1367,7 @@ paths:
       summary: Create or replace an SLO
       tags: [SLOs]
       x-permission: operate
-      description: A tenant can have 200 SLOs with up to 4 KiB each.
+      description: A tenant can have 200 SLOs with up to 4 KiB each. The body may also be an SLO in OpenSLO v1, or a list of objects that has one.
       parameters:
         - $ref: "#/components/parameters/DryRun"
         - $ref: "#/components/parameters/Author"
@@ -1568,6 +1570,84 @@ paths:
         "401": {$ref: "#/components/responses/Unauthorized"}
         "403": {$ref: "#/components/responses/Forbidden"}
         "404": {$ref: "#/components/responses/Error", description: The tenant has no such board.}
+        "412": {$ref: "#/components/responses/Error", description: Someone else has changed it.}
+        "429": {$ref: "#/components/responses/TooManyRequests"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        default: {$ref: "#/components/responses/Error"}
+  /api/failure-rules/{name}:
+    parameters:
+      - {name: name, in: path, required: true, schema: {type: string}}
+      - $ref: "#/components/parameters/Tenant"
+    get:
+      operationId: getFailureRule
+      summary: Get a failure rule
+      tags: [Documents]
+      x-permission: read
+      responses:
+        "200":
+          description: The failure rule.
+          headers:
+            ETag: {$ref: "#/components/headers/ETag"}
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/FailureRuleDefinition"}}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "404": {$ref: "#/components/responses/Error", description: The tenant has no such failure rule.}
+        "429": {$ref: "#/components/responses/TooManyRequests"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        default: {$ref: "#/components/responses/Error"}
+    put:
+      operationId: putFailureRule
+      summary: Create or replace a failure rule
+      tags: [Documents]
+      x-permission: operate
+      description: A tenant can have 50 failure rules with up to 1 KiB each. They apply to the spans that arrive from then on.
+      parameters:
+        - $ref: "#/components/parameters/DryRun"
+        - $ref: "#/components/parameters/Author"
+        - $ref: "#/components/parameters/IfMatch"
+        - $ref: "#/components/parameters/IfNoneMatch"
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: "#/components/schemas/FailureRuleDefinition"}
+            example: {filter: "{ span.http.response.status_code = 409 }", status: error}
+          application/yaml: {schema: {$ref: "#/components/schemas/FailureRuleDefinition"}}
+      responses:
+        "200":
+          description: The stored failure rule.
+          headers:
+            ETag: {$ref: "#/components/headers/ETag"}
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/FailureRuleDefinition"}}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "412": {$ref: "#/components/responses/Error", description: Someone else has changed it.}
+        "413": {$ref: "#/components/responses/Error", description: The body is larger than 64 KiB.}
+        "429": {$ref: "#/components/responses/TooManyRequests"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        default: {$ref: "#/components/responses/Error"}
+    delete:
+      operationId: deleteFailureRule
+      summary: Remove a failure rule with its earlier versions
+      tags: [Documents]
+      x-permission: operate
+      parameters:
+        - $ref: "#/components/parameters/DryRun"
+        - $ref: "#/components/parameters/Author"
+        - $ref: "#/components/parameters/IfMatch"
+      responses:
+        "200":
+          description: The removed failure rule.
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/FailureRuleDefinition"}}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "404": {$ref: "#/components/responses/Error", description: The tenant has no such failure rule.}
         "412": {$ref: "#/components/responses/Error", description: Someone else has changed it.}
         "429": {$ref: "#/components/responses/TooManyRequests"}
         "503": {$ref: "#/components/responses/Unavailable"}
@@ -2609,6 +2689,86 @@ paths:
           content:
             application/json: {schema: {$ref: "#/components/schemas/SessionResponse"}}
         "401": {$ref: "#/components/responses/Unauthorized"}
+  /api/login:
+    get:
+      operationId: beginSignIn
+      summary: Send a browser to the identity provider
+      tags: [UI]
+      x-permission: none
+      security: []
+      parameters:
+        - {name: state, in: query, description: "Only from `clew login`: its port, a dot, and a random text.", schema: {type: string}}
+        - {name: code_challenge, in: query, description: "Only from `clew login`: its PKCE challenge (S256).", schema: {type: string}}
+      responses:
+        "303": {description: A redirect to the provider.}
+        "404": {$ref: "#/components/responses/Error", description: The server has no sign-in.}
+        default: {$ref: "#/components/responses/Error"}
+    post:
+      operationId: renewSignIn
+      summary: Renew the cookies of a sign-in
+      tags: [UI]
+      x-permission: none
+      security: []
+      responses:
+        "204": {description: The cookies are set.}
+        "404": {$ref: "#/components/responses/Error", description: The server has no sign-in.}
+        default: {$ref: "#/components/responses/Error"}
+    delete:
+      operationId: signOut
+      summary: Remove the cookies of a sign-in, and revoke its refresh token
+      tags: [UI]
+      x-permission: none
+      security: []
+      responses:
+        "204": {description: The cookies are removed.}
+        "404": {$ref: "#/components/responses/Error", description: The server has no sign-in.}
+        default: {$ref: "#/components/responses/Error"}
+  /api/login/callback:
+    get:
+      operationId: finishSignIn
+      summary: Receive a browser that returns from the identity provider
+      tags: [UI]
+      x-permission: none
+      security: []
+      parameters:
+        - {name: state, in: query, description: "As it was sent to the provider.", schema: {type: string}}
+        - {name: code, in: query, description: "The authorization code.", schema: {type: string}}
+      responses:
+        "303": {description: "A redirect to the web UI, or to `clew login`."}
+        "404": {$ref: "#/components/responses/Error", description: The server has no sign-in.}
+        default: {$ref: "#/components/responses/Error"}
+  /api/login/token:
+    post:
+      operationId: getLoginTokens
+      summary: Exchange a code or a refresh token for tokens
+      tags: [UI]
+      x-permission: none
+      security: []
+      requestBody:
+        required: true
+        content:
+          application/json: {schema: {$ref: "#/components/schemas/LoginGrant"}}
+      responses:
+        "200":
+          description: The tokens.
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/LoginTokens"}}
+        "404": {$ref: "#/components/responses/Error", description: The server has no sign-in.}
+        default: {$ref: "#/components/responses/Error"}
+    delete:
+      operationId: revokeLoginToken
+      summary: Revoke a refresh token
+      tags: [UI]
+      x-permission: none
+      security: []
+      requestBody:
+        required: true
+        content:
+          application/json: {schema: {$ref: "#/components/schemas/LoginGrant"}}
+      responses:
+        "204": {description: "It is revoked, if the provider supports that."}
+        "404": {$ref: "#/components/responses/Error", description: The server has no sign-in.}
+        default: {$ref: "#/components/responses/Error"}
   /ui/{build}/{file}:
     get:
       operationId: getUiFile
@@ -3472,7 +3632,7 @@ components:
       description: "An attribute value that affected requests have, and others don't."
     DocumentKind:
       type: "string"
-      enum: ["slo","alert_rule","board","marker"]
+      enum: ["slo","alert_rule","board","marker","failure_rule"]
     DocumentReport:
       type: "object"
       properties:
@@ -3591,6 +3751,19 @@ components:
         readBytes: {"type":"integer","format":"int64","minimum":0}
         micros: {"type":"integer","format":"int64","minimum":0}
       required: ["step","places","candidates","kept","inspectedTraces","inspectedSpans","inspectedBytes","reads","readBytes","micros"]
+    FailureRuleDefinition:
+      type: "object"
+      additionalProperties: false
+      properties:
+        filter: {"type":"string","description":"A TraceQL filter on the fields of one span."}
+        status: {"$ref":"#/components/schemas/FailureRuleStatus"}
+        description: {"type":"string"}
+      required: ["filter","status"]
+      description: "The body of `/api/failure-rules/{name}`: the status that some spans get when they arrive."
+    FailureRuleStatus:
+      type: "string"
+      enum: ["error","ok"]
+      description: "`error` makes a span a failure, and `ok` makes it none."
     FaultReport:
       type: "object"
       properties:
@@ -3823,6 +3996,20 @@ components:
         otlp_http: {"type":"string"}
         rpc: {"type":"string"}
       required: ["http","otlp_grpc","otlp_http","rpc"]
+    LoginGrant:
+      anyOf:
+        - {"type":"object","properties":{"code":{"type":"string"},"code_verifier":{"type":"string"}},"required":["code","code_verifier"]}
+        - {"type":"object","properties":{"refresh_token":{"type":"string"}},"required":["refresh_token"]}
+      description: "What is exchanged for tokens."
+    LoginTokens:
+      type: "object"
+      properties:
+        user: {"type":"string"}
+        id_token: {"type":"string","description":"For the header `Authorization: Bearer`."}
+        expires: {"type":"integer","format":"int64","minimum":0,"description":"The Unix time at which the ID token expires."}
+        refresh_token: {"type":"string"}
+      required: ["user","id_token","expires"]
+      description: "The tokens of somebody who has signed in."
     Marker:
       type: "object"
       additionalProperties: false
@@ -4716,6 +4903,7 @@ components:
       type: "object"
       properties:
         user: {"type":["string","null"],"description":"The name of the credentials. Null without access control."}
+        can_sign_out: {"type":"boolean","description":"True if the credentials are the cookies of a sign-in, and otherwise absent."}
         multitenancy_enabled: {"type":"boolean"}
         tenant: {"type":["string","null"],"description":"`X-Scope-OrgID` as it arrived, which a proxy may have set."}
         tenants: {"type":["array","null"],"items":{"type":"string"},"description":"The tenants that the credentials may read. Null if they may read all."}

@@ -30,7 +30,7 @@ const COMMAND_GROUPS: [(&str, &[&str]); 8] = [
     ("Manage data", &["usage", "import", "export", "pin", "delete", "tenant", "sampling"]),
     ("Operate a cluster", &["cluster", "health", "probe", "check-rollback"]),
     ("Inspect and repair storage", &["block", "analyse", "fsck", "catalog", "log"]),
-    ("Other", &["completion", "version", "help"]),
+    ("Other", &["login", "logout", "completion", "version", "help"]),
 ];
 
 const ENVIRONMENT_HELP: &str =
@@ -86,7 +86,7 @@ pub(crate) enum ClewCommand {
     Explain(ExplainArgs),
     /// List releases, and the services, dependencies and operations that appeared or vanished
     Changes(Box<clew_tools::cli::ChangesArgs>),
-    /// Apply SLOs, alert rules, boards and markers from files, or list, print and remove them
+    /// Apply SLOs, alert rules, boards, markers and failure rules from files, or list and remove them
     Document(clew_tools::cli::DocumentArgs),
     /// List the alert rules, and the alerts that fire
     Alerts(clew_tools::cli::AlertsArgs),
@@ -122,6 +122,10 @@ pub(crate) enum ClewCommand {
     Tenant(TenantArgs),
     /// Create credentials for the query API and the OTLP ports (setting access.file)
     Token(TokenArgs),
+    /// Sign in to a server with your browser, so that other commands need no token
+    Login(clew_tools::cli::SignInArgs),
+    /// Forget the sign-in to a server
+    Logout(clew_tools::cli::SignOutArgs),
     /// Show which traces sampling rules keep
     Sampling(SamplingArgs),
     /// Inspect, check and export the blocks in the bucket

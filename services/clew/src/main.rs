@@ -46,10 +46,11 @@ const ACCESS_SETUPS: &str = "
 # Tokens for collectors and Grafana, created with `clew token new`:
 #   access: {file: /etc/clew/access.yaml}
 #
-# Single sign-on, behind Grafana or an OIDC proxy:
+# Single sign-on, for the web UI, `clew login` and Grafana:
 #   access:
 #     file: /etc/clew/access.yaml
-#     jwt: {issuer: https://login.example.com, audience: [traces], rights: [read]}
+#     jwt: {issuer: https://login.example.com, audience: [grafana], rights: [read]}
+#     sign_in: {client_id: clew}
 #
 # Mutual TLS between everything:
 #   access: {file: /etc/clew/access.yaml}
@@ -114,6 +115,8 @@ fn main() -> ExitCode {
         ClewCommand::Delete(command) => run_and_print(delete::run(command)),
         ClewCommand::Tenant(command) => run_and_print(tenant::run(command)),
         ClewCommand::Token(command) => run_and_print(async { token::run(command) }),
+        ClewCommand::Login(args) => run_and_print(clew_tools::login::sign_in(args)),
+        ClewCommand::Logout(args) => run_and_print(clew_tools::login::sign_out(args)),
         ClewCommand::Sampling(command) => run_report(clew_tools::sampling::run(command)),
         ClewCommand::Block(command) => run_writing(async |out| blocks::run(command, out).await),
         ClewCommand::Analyse(command) => {

@@ -170,7 +170,10 @@ impl IngestContext {
         byte_rates.take(&tenant, rates.bytes(signal, &self.config), received_bytes, now)?;
         let (mut growth, mut filtered) = (Vec::new(), Rejections::default());
         let body = match signal {
-            Signal::Traces => self.redact(&tenant, signal, body, &mut permit)?,
+            Signal::Traces => {
+                let body = self.redact(&tenant, signal, body, &mut permit)?;
+                self.apply_failure_rules(&tenant, body, &mut permit)?
+            }
             Signal::Logs => {
                 let logs = self.translate_logs(&tenant, body, received, &mut permit)?;
                 (growth, untranslated, filtered) = (logs.growth, logs.rejected, logs.filtered);

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use clew_failure_rules::FailureRuleSet;
 use clew_model::TenantId;
 use clew_net::rpc::Channel;
 use clew_ring::{ShardId, ShardMap};
@@ -28,6 +29,11 @@ pub trait WriteRouter: Send + Sync + 'static {
     fn rates(&self, tenant: &TenantId) -> TenantRates {
         let _ = tenant;
         TenantRates::default()
+    }
+
+    /// `None` if the tenant has none.
+    fn failure_rules(&self, _: &TenantId) -> Option<Arc<FailureRuleSet>> {
+        None
     }
 
     /// Changes whenever data is deleted from `tenant` or, for `None`, from any tenant.

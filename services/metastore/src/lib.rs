@@ -4,6 +4,7 @@
 //! Invariants: only committed commands change the catalog. A view is never older than its request,
 //! because it waits for a read index that was taken after the request arrived.
 
+mod audit;
 mod awaiting_restore;
 mod backlog;
 mod backup;

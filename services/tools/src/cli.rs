@@ -27,6 +27,7 @@ pub use self::api::*;
 pub use self::bucket::*;
 pub use self::cluster::*;
 pub(crate) use self::connection::*;
+pub use self::connection::{SignInArgs, SignOutArgs};
 pub use self::demo::*;
 pub use self::documents::*;
 pub use self::export::*;

@@ -35,6 +35,7 @@ const ClusterPage = lazy(async () => (await import('./cluster/page.tsx')).Cluste
 const ComparePage = lazy(async () => (await import('./compare/page.tsx')).ComparePage);
 const DiagnosePage = lazy(async () => (await import('./diagnose/page.tsx')).DiagnosePage);
 const ErrorsPage = lazy(async () => (await import('./errors/page.tsx')).ErrorsPage);
+const FailureRulesPage = lazy(async () => (await import('./failure-rules/page.tsx')).FailureRulesPage);
 const ImportPage = lazy(async () => (await import('./import/page.tsx')).ImportPage);
 const IncidentsPage = lazy(async () => (await import('./incidents/page.tsx')).IncidentsPage);
 const ServicePage = lazy(async () => (await import('./service/page.tsx')).ServicePage);
@@ -60,6 +61,7 @@ const PAGES: Page[] = [
   { path: 'alerts', title: 'Alert rules', view: AlertsPage, listed: false, ranged: false },
   { path: 'boards', title: 'Boards', view: BoardsPage, listed: false, ranged: true },
   { path: 'compare', title: 'Compare', view: ComparePage, listed: false, ranged: false },
+  { path: 'failure-rules', title: 'Failure rules', view: FailureRulesPage, listed: false, ranged: false },
   { path: 'import', title: 'Import', view: ImportPage, listed: false, ranged: false },
   { path: 'pins', title: 'Pins', view: PinsPage, listed: false, ranged: false },
   { path: 'release-check', title: 'Release check', view: ReleaseCheckPage, listed: false, ranged: true },
@@ -83,7 +85,7 @@ addEventListener('keydown', event => {
 const title = (page: string) => PAGES.find(({ path }) => path === page)?.title;
 place.subscribe(({ page, rest }) => {
   document.title = [
-    ['service', 'slos', 'alerts', 'boards'].includes(page) ? rest[0] : rest[0]?.slice(0, 8),
+    ['service', 'slos', 'alerts', 'boards', 'failure-rules'].includes(page) ? rest[0] : rest[0]?.slice(0, 8),
     title(page),
     'Clew',
   ]

@@ -26,7 +26,7 @@ mod topology;
 mod write_gate;
 
 pub use admin_token::generate_token;
-pub use config::{AccessConfig, Config, NodeConfig, Role, RpcConfig, ServerConfig};
+pub use config::{AccessConfig, Config, NodeConfig, Role, RpcConfig, ServerConfig, SignInConfig};
 pub use data_dir::create_private_dir;
 pub use error::StartupError;
 pub use internal_router::{ZIPKIN_PREFIX, is_grpc};

@@ -27,6 +27,7 @@ pub mod figure;
 pub mod import;
 pub mod incidents;
 pub mod link;
+pub mod login;
 pub mod markers;
 pub mod metrics;
 pub mod mutes;
@@ -67,6 +68,7 @@ const MODULES: &[fn(&mut generate::ApiDescription)] = &[
     errors::describe,
     import::describe,
     incidents::describe,
+    login::describe,
     markers::describe,
     metrics::describe,
     mutes::describe,

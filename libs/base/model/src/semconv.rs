@@ -7,6 +7,7 @@
 
 mod address;
 mod error;
+mod failure_rule;
 mod peer;
 mod purpose;
 mod rejection;
@@ -20,6 +21,7 @@ pub use error::{
     StoredErrorType, TraceFailure, message_headline, message_template, spellings_of_type,
     truncate_name,
 };
+pub use failure_rule::{FAILURE_RULE, SENT_STATUS};
 pub use peer::{
     PEER_ATTRIBUTES, PeerAttribute, PeerAttributes, PeerKind, PeerName, PeerNaming, PeerRole,
     RABBITMQ, TEMPORARY_PREFIXES, TEMPORARY_QUEUE, peer_attribute_position, rabbitmq_destination,

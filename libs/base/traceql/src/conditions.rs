@@ -4,8 +4,8 @@
 use std::ops::RangeInclusive;
 
 use clew_model::semconv::{
-    CountingRules, ENVIRONMENT_ATTRIBUTES, HTTP_REJECTIONS, JSON_RPC_INTERNAL_ERROR, PeerRole,
-    RPC_REJECTIONS, rpc_rejection_names,
+    CountingRules, ENVIRONMENT_ATTRIBUTES, FAILURE_RULE, HTTP_REJECTIONS, JSON_RPC_INTERNAL_ERROR,
+    PeerRole, RPC_REJECTIONS, rpc_rejection_names,
 };
 
 use crate::value::Static;
@@ -84,7 +84,7 @@ pub fn peer_fields(roles: &[PeerRole], rules: CountingRules) -> Vec<String> {
     names.map(|name| format!("span.{name}")).collect()
 }
 
-/// A span has the status code of a rejection, as a number or as a string.
+/// A span has the status code of a rejection, as a number or as a string, and matched no failure rule.
 pub fn is_rejected() -> String {
     let has_code = |role, numbers: &[RangeInclusive<u16>], pattern: &str| {
         let pattern = Static::string(pattern);
@@ -108,7 +108,8 @@ pub fn is_rejected() -> String {
             format!(r#"{field} =~ "-?[1-9][0-9]*" && {field} != "{internal}""#),
         ]
     });
-    any_of(http.into_iter().chain(rpc).chain(json_rpc))
+    let has_code = any_of(http.into_iter().chain(rpc).chain(json_rpc));
+    format!("({has_code} && span.{FAILURE_RULE} = nil)")
 }
 
 /// The port of a URL, if it has one, for [`url_has_host`].

@@ -23,7 +23,7 @@ NO_QUERIES = {"/", "/{*page}", "/api/archive/{id}", "/api/echo", "/api/openapi.y
               "/api/incidents/{id}", "/api/mutes", "/api/receivers",
               "/api/alert-rules", "/api/alert-rules/{name}", "/api/boards/{name}", "/api/documents", "/api/markers",
               "/api/markers/{name}", "/api/pins", "/api/pins/{kind}/{id}", "/api/search/translate",
-              "/api/sampling", "/api/slos/{name}", "/tempopb.StreamingQuerier/{*method}"}
+              "/api/failure-rules/{name}", "/api/sampling", "/api/slos/{name}", "/tempopb.StreamingQuerier/{*method}"}
 QUERIES = [(PORTS[kind][0], path) for kind, path, get, _ in LINES
            if get == "GET=Tenant(Read)" and path not in NO_QUERIES]
 SELECT = "{} | select(instrumentation:name)"

@@ -278,11 +278,11 @@ pub(super) static TOOLS: &[ToolDefinition] = &[
     ToolDefinition {
         name: "documents",
         description: "What does the team watch? Lists its alert rules with their alerts, the \
-            queries of its boards, its markers of deploys and flags, or its SLOs.",
+            queries of its boards, its markers of deploys and flags, its failure rules or its SLOs.",
         parameters: &[
             optional(
                 "kind",
-                Choice(&["alert_rule", "board", "marker", "slo"]),
+                Choice(&["alert_rule", "board", "failure_rule", "marker", "slo"]),
                 "Default: alert_rule.",
             ),
             optional("name", Text, "Shows who changed this one, and how."),

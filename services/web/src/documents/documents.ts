@@ -8,6 +8,7 @@ const PATHS: Record<DocumentKind, string> = {
   alert_rule: 'alert-rules',
   board: 'boards',
   marker: 'markers',
+  failure_rule: 'failure-rules',
 };
 
 export async function loadDocuments(

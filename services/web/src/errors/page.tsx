@@ -47,6 +47,7 @@ export function ErrorsPage() {
             Show all errors
           </Button>
         )}
+        <a href={href('failure-rules')}>Failure rules</a>
         <ChartOptions />
       </PageHeader>
       {load.error && <Failure error={load.error} />}

@@ -810,7 +810,7 @@ from_share?: number, to_share?: number,
  */
 spans?: LinkedCount, };
 
-export type DocumentKind = "slo" | "alert_rule" | "board" | "marker";
+export type DocumentKind = "slo" | "alert_rule" | "board" | "marker" | "failure_rule";
 
 export type DocumentReport = { kind: DocumentKind, name: string,
 /**
@@ -829,7 +829,7 @@ etag: string, author?: string,
 time?: string, };
 
 /**
- * List SLOs, alert rules, boards and markers as they were written
+ * List SLOs, alert rules, boards, markers and failure rules as they were written
  *
  * SLOs from the files in `querier.slo.path` are not among them.
  */
@@ -1061,6 +1061,20 @@ export type ExplainedStep = { step: string,
  * The number of sources (heads or blocks) that were read.
  */
 places: number, candidates: number, kept: number, inspectedTraces: number, inspectedSpans: number, inspectedBytes: number, reads: number, readBytes: number, micros: number, };
+
+/**
+ * The body of `/api/failure-rules/{name}`: the status that some spans get when they arrive.
+ */
+export type FailureRuleDefinition = {
+/**
+ * A TraceQL filter on the fields of one span.
+ */
+filter: string, status: FailureRuleStatus, description?: string, };
+
+/**
+ * `error` makes a span a failure, and `ok` makes it none.
+ */
+export type FailureRuleStatus = "error" | "ok";
 
 /**
  * One symptom of one service, or the silence of an environment. Receivers and mute rules go by faults.
@@ -1478,6 +1492,24 @@ environment?: string,
 namespace?: string, };
 
 export type ListenAddresses = { http: string, otlp_grpc: string, otlp_http: string, rpc: string, };
+
+/**
+ * What is exchanged for tokens.
+ */
+export type LoginGrant = { code: string, code_verifier: string, } | { refresh_token: string, };
+
+/**
+ * The tokens of somebody who has signed in.
+ */
+export type LoginTokens = { user: string,
+/**
+ * For the header `Authorization: Bearer`.
+ */
+id_token: string,
+/**
+ * The Unix time at which the ID token expires.
+ */
+expires: number, refresh_token?: string, };
 
 /**
  * The body of `/api/markers/{name}`: something that happened at a moment.
@@ -3020,7 +3052,11 @@ export type SessionResponse = {
 /**
  * The name of the credentials. Null without access control.
  */
-user: string | null, multitenancy_enabled: boolean,
+user: string | null,
+/**
+ * True if the credentials are the cookies of a sign-in, and otherwise absent.
+ */
+can_sign_out?: boolean, multitenancy_enabled: boolean,
 /**
  * `X-Scope-OrgID` as it arrived, which a proxy may have set.
  */
@@ -3146,6 +3182,14 @@ operation?: string,
  * A TraceQL filter that selects the requests instead.
  */
 filter?: string,
+/**
+ * A TraceQL filter for the good requests. By default, those that did not fail.
+ */
+good?: string,
+/**
+ * A TraceQL filter for the bad requests, instead of `good`.
+ */
+bad?: string,
 /**
  * The longest duration of a good request, such as `500ms`.
  */

@@ -13,6 +13,7 @@ use super::CountingRules::{self, V0, V1, V2, V3, V4, V5};
 use super::address::{
     LOCAL_HOSTS, authority, indexed_prefix, jdbc_database, join_authority, split_authority,
 };
+use super::failure_rule::FAILURE_RULE;
 use super::purpose::{is_catch_all, is_health_check};
 use super::rejection::{http_rejection, json_rpc_rejection, rpc_rejection};
 use crate::otlp::{AnyValueView, SpanView};
@@ -70,6 +71,7 @@ pub const PEER_ATTRIBUTES: &[PeerAttribute] = &[
     attribute("rpc.connect_rpc.error_code", RpcStatus, V5),
     attribute("grpc.status_code", RpcStatus, V5),
     attribute("rpc.jsonrpc.error_code", JsonRpcError, V5),
+    attribute(FAILURE_RULE, PeerRole::FailureRule, V5),
 ];
 
 /// The system whose consumers append their queue to the destination `exchange:key`.
@@ -123,6 +125,8 @@ pub enum PeerRole {
     ConnectionString,
     /// Only the service in a qualified name such as `shop.Cart/Get` counts.
     RpcMethod,
+    /// It overrules the status codes.
+    FailureRule,
     /// These three only count if they are a [rejection](super::HTTP_REJECTIONS).
     HttpStatus,
     JsonRpcError,

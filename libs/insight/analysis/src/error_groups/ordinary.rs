@@ -14,7 +14,8 @@ use super::{ErrorScan, ErrorsReport, ReportedGroup};
 use crate::requests::select_counts;
 
 fn may_be_ordinary(reported: &ReportedGroup) -> bool {
-    let error_type = reported.error().and_then(|error| error.error_type.as_deref());
+    let error = reported.error().filter(|error| !error.has_failure_rule);
+    let error_type = error.and_then(|error| error.error_type.as_deref());
     error_type.is_some_and(is_rejection_type)
         && !matches!(reported.trend, ErrorTrend::New | ErrorTrend::Rising)
 }

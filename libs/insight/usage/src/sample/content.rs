@@ -9,6 +9,7 @@ use clew_model::otlp::view::{
     KeyValueView, array_elements, list_entries, resource_attributes, status,
 };
 use clew_model::semconv::ErrorRole;
+use clew_model::semconv::FAILURE_RULE;
 use clew_redaction::{SecretKind, find_masked_secret, find_secret};
 use clew_rollup::AttributeOwner;
 
@@ -106,7 +107,7 @@ impl ServiceSample {
     ) {
         let InspectedSpan { record, view, .. } = span;
         let mut pairs = Vec::from_iter(view.attributes().map_while(Result::ok));
-        if pairs.iter().any(is_server_error) {
+        if pairs.iter().any(is_server_error) && pairs.iter().all(|pair| pair.key != FAILURE_RULE) {
             self.missing_statuses.add(span, view.status_code != status::ERROR);
         }
         pairs.extend(

@@ -103,6 +103,7 @@ pub fn locate_failures(
             Some(logged) if logged.source == ErrorSource::LoggedMessage => ErrorDescription {
                 error_type: own.error_type,
                 type_field: own.type_field,
+                has_failure_rule: own.has_failure_rule,
                 ..logged
             },
             logged => logged.unwrap_or(own),

@@ -324,7 +324,9 @@ impl SourceRows {
         for field in builder.fields() {
             let group = field
                 .role()
-                .filter(|role| !PeerRole::STATUS_CODES.contains(role))
+                .filter(|role| {
+                    !PeerRole::STATUS_CODES.contains(role) && *role != PeerRole::FailureRule
+                })
                 .map(|role| (role.is_fallback() || role.is_of_server()).then_some(role));
             if group.is_some() && row_sets.iter().all(|(known, _)| *known != group) {
                 let spans = self.rows.iter().zip(&self.kinds).enumerate();

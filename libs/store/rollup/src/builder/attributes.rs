@@ -310,7 +310,8 @@ impl RollupBuilder {
         let columns = PeerRole::STATUS_CODES.into_iter().flat_map(|role| role.positions(rules));
         let mut codes = columns.filter_map(|column| attributes.get(column, number).text());
         traits.is_rejected = matches!(span.kind, SERVER | CLIENT)
-            && codes.any(|code| is_rejection_text(self.resolve_text(code), rules));
+            && codes.any(|code| is_rejection_text(self.resolve_text(code), rules))
+            && attributes.first(PeerRole::FailureRule, rules, number).is_none();
         match span.peer.map(|peer| peer.connection) {
             Some(ConnectionType::Database) => {
                 traits.library = attributes.libraries.get(number).copied().unwrap_or(0);

@@ -30,7 +30,7 @@ TESTED_APART = {"/api/deletions", "/api/mcp", "/api/scopes", "/api/search/transl
                 "/api/incidents", "/api/alert-rule-preview", "/api/markers", "/api/release-check"}
 # These are about one trace, incident or document, a whole tenant or the server.
 UNSCOPED_ROUTES = (r"/api/(echo|import|mutes.*|openapi.yaml|pins.*|receivers.*|sampling.*|session|slo-preview|tenant"
-                   r"|alert-rules.*|documents|(boards|incidents|markers|slos|status|.*traces)/.*)")
+                   r"|alert-rules.*|documents|login.*|(boards|failure-rules|incidents|markers|slos|status|.*traces)/.*)")
 COMMANDS = {"search": ["--limit=100"], "metrics": [BY_NAME], "diagnose": [], "errors": [], "changes": [],
             "export": ["{ status = error }"], "usage": [], "operations": ["--service=api"]}
 TOOL_ARGUMENTS = {"service_health": {"service": "api"}, "operation_tree": {"service": "api"},

@@ -8,7 +8,7 @@ import pytest
 
 from cluster import ClusterLedger, wait_until, when_complete
 from harness import http, run_checked, run_clew
-from ledger import Ledger
+from ledger import Ledger, request, span
 from separate_metastore import Apart, send
 
 
@@ -28,6 +28,8 @@ def test_all_disks_of_the_metastore_are_lost_and_a_backup_is_restored(apart):
                  "/api/alert-rules/a": {"query": "{ } | rate() > 1"}}
     for path, document in documents.items():
         assert http("PUT", apart.nodes[0].url + path, json.dumps(document).encode()).status == 200
+    rule = b"{filter: '{ .code = 409 }', status: error}"
+    assert http("PUT", f"{apart.nodes[0].url}/api/failure-rules/a", rule).status == 200
     backup = apart.clew("catalog", "backup")
     assert backup.returncode == 0, backup.stderr
     listed = json.loads(apart.with_bucket("catalog", "list", "--json").stdout)
@@ -68,6 +70,8 @@ def test_all_disks_of_the_metastore_are_lost_and_a_backup_is_restored(apart):
         node.wait_ready(120)
     apart.wait_led()
     apart.verify(ledger)
+    assert Ledger(apart.nodes[0]).send(request([span(b"a" * 16, b"a" * 8, code=409)]))
+    assert "clew.failure_rule" in str(apart.nodes[0].get_complete(f"/api/v2/traces/{'61' * 16}"))
 
 
 @pytest.mark.long

@@ -80,6 +80,7 @@ def test_every_page_fits(clew: Callable[..., Clew], use: Callable[..., Any], sys
         "usage": "usage",
         "sampling": "sampling",
         "pins": "pins",
+        "failure-rules": "failure-rules",
         "cluster": "cluster",
         "import": "import",
     }

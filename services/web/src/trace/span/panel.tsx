@@ -5,11 +5,14 @@ import {
   ERROR_MESSAGE,
   ERROR_TYPE,
   EXCEPTION_EVENTS,
+  FAILURE_RULE,
   LOG_LEVEL,
   LOG_SEVERITY,
   LOG_UNMATCHED,
+  SENT_STATUS,
 } from '../../generated/attributes.ts';
 import { type Loaded, useLoad } from '../../load.ts';
+import { href } from '../../route.ts';
 import { Badge, Button, Fact, IconButton, ServiceName, Skeleton } from '../../shell/components.tsx';
 import { Copy } from '../../shell/copy.tsx';
 import { lazy } from '../../shell/lazy.tsx';
@@ -79,6 +82,9 @@ function SpanBody({ view, at, hasBacklinks, load }: SpanProps & { load: Loaded<D
   const id = trace.ids[at] ?? '';
   const backlinks = useBacklinks(trace, id, hasBacklinks);
   const detail = load.value?.[0];
+  const [rule, sentStatus] = [FAILURE_RULE, SENT_STATUS].map(key =>
+    firstText(detail?.span.attributes, [key]),
+  );
   return (
     <div class="span-body">
       {isError(trace, at) && (
@@ -86,6 +92,12 @@ function SpanBody({ view, at, hasBacklinks, load }: SpanProps & { load: Loaded<D
           <b class="bad">Error</b>
           {detail && <LongText text={errorMessage(detail)} />}
         </div>
+      )}
+      {rule && (
+        <p class="notice wrap">
+          It was sent with the status {sentStatus}, and matched the failure rule{' '}
+          <a href={href(`failure-rules/${encodeURIComponent(rule)}`)}>{rule}</a>.
+        </p>
       )}
       <Facts view={view} at={at} />
       {load.error && <Failure error={load.error} />}
