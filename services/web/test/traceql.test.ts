@@ -127,3 +127,11 @@ test('the place of an error is counted in characters', () => {
   assert.equal(offsetOf('{\n"🚀" = 1 }', 2, 5), 7);
   assert.equal(offsetOf('{', 1, 99), 1);
 });
+
+test('a function of a field is one field', () => {
+  const [plan, url] = ['json(span.app.order, "a)b")', 'pattern(json(."x y", `url`))'];
+  const [call] = metricsCalls(`{} | sum_over_time(${plan}) by (${url}, name)`);
+  assert.deepEqual([call?.field, call?.by], [plan, [url, 'name']]);
+  assert.deepEqual(conditionsOf(`{ ${plan} = "pro" }`), [{ field: plan, operator: '=', value: '"pro"' }]);
+  assert.equal(contextAt(`{ ${plan} = `, 99).field, plan);
+});

@@ -7,6 +7,7 @@
 
 mod address;
 mod error;
+pub mod genai;
 mod peer;
 mod purpose;
 mod rejection;

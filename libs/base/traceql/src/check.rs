@@ -61,6 +61,15 @@ pub(crate) fn check_field(field: &FieldRef) -> TypeCheckResult {
     }
 }
 
+/// The first argument of `json` or `pattern`.
+pub(crate) fn check_function_argument(name: &str, field: &FieldRef) -> TypeCheckResult {
+    expect_type(
+        &format!("the field in {name}()"),
+        ValueType::String,
+        &FieldExpr::Field(field.clone()),
+    )
+}
+
 /// `{ expr }`
 pub(crate) fn check_filter(expr: &FieldExpr) -> TypeCheckResult {
     expect_type("a filter", ValueType::Bool, expr)
@@ -146,7 +155,7 @@ pub(crate) fn always_present(field: &FieldRef) -> bool {
         FieldRef::Attribute { parent: false, scope: Some(AttributeScope::Resource), name } => {
             &**name == SERVICE_NAME
         }
-        FieldRef::Attribute { .. } | FieldRef::AnySpan(_) | FieldRef::Parent => false,
+        _ => false,
     }
 }
 

@@ -5,6 +5,8 @@ use std::sync::Arc;
 
 use smallvec::SmallVec;
 
+use crate::function::FieldFunction;
+
 /// The name that stands for all attributes of a scope, as in `span.*`.
 pub const WILDCARD: &str = "*";
 
@@ -265,6 +267,31 @@ impl ScopedField {
     }
 }
 
+/// A field of a call to a language model. Of the spans that report one call, only one has these.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub enum ModelCallField {
+    InputTokens,
+    OutputTokens,
+    Tokens,
+    Cost,
+    Model,
+}
+
+impl ModelCallField {
+    pub const ALL: [ModelCallField; 5] =
+        [Self::InputTokens, Self::OutputTokens, Self::Tokens, Self::Cost, Self::Model];
+
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            ModelCallField::InputTokens => "genai:inputTokens",
+            ModelCallField::OutputTokens => "genai:outputTokens",
+            ModelCallField::Tokens => "genai:tokens",
+            ModelCallField::Cost => "genai:cost",
+            ModelCallField::Model => "genai:model",
+        }
+    }
+}
+
 /// A field as the query names it.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum FieldRef {
@@ -285,6 +312,9 @@ pub enum FieldRef {
     AnySpan(Arc<str>),
     /// The word `parent` alone.
     Parent,
+    /// `json(field, "path")` or `pattern(field)`.
+    Function(Arc<FieldFunction>),
+    ModelCall(ModelCallField),
 }
 
 impl FieldRef {
@@ -299,12 +329,14 @@ impl FieldRef {
     }
 
     /// The scoped fields to try, in order: span and resource for an unscoped attribute, and none
-    /// for fields of other spans.
+    /// for fields of other spans. For a function, they are those of its argument.
     pub fn fields(&self) -> SmallVec<ScopedField, 2> {
         match self {
-            FieldRef::Attribute { parent: true, .. } | FieldRef::AnySpan(_) | FieldRef::Parent => {
-                SmallVec::new()
-            }
+            FieldRef::Attribute { parent: true, .. }
+            | FieldRef::AnySpan(_)
+            | FieldRef::Parent
+            | FieldRef::ModelCall(_) => SmallVec::new(),
+            FieldRef::Function(_) => self.innermost().fields(),
             FieldRef::Attribute { scope, name, .. } => AttributeScope::expand(*scope)
                 .map(|scope| ScopedField::Attribute(scope, Arc::clone(name)))
                 .collect(),
@@ -321,6 +353,8 @@ impl FieldRef {
                 intrinsic.short_name().or_else(|| intrinsic.scoped_name()).unwrap_or_default()
             }
             FieldRef::Parent => "parent",
+            FieldRef::Function(function) => &function.text,
+            FieldRef::ModelCall(field) => field.as_str(),
         }
     }
 
@@ -328,25 +362,34 @@ impl FieldRef {
     pub fn value_type(&self) -> ValueType {
         match self {
             FieldRef::Intrinsic { intrinsic, .. } => intrinsic.value_type(),
-            FieldRef::Attribute { .. } | FieldRef::AnySpan(_) | FieldRef::Parent => ValueType::Any,
+            FieldRef::ModelCall(ModelCallField::Model) => ValueType::String,
+            FieldRef::ModelCall(_) => ValueType::Number,
+            FieldRef::Function(function) if !function.is_json() => self.innermost().value_type(),
+            _ => ValueType::Any,
         }
     }
 
-    pub const fn is_any_span(&self) -> bool {
-        matches!(self, FieldRef::AnySpan(_))
+    pub fn is_any_span(&self) -> bool {
+        matches!(self.innermost(), FieldRef::AnySpan(_))
+    }
+
+    /// Whether its values are computed, and not stored.
+    pub const fn is_computed(&self) -> bool {
+        matches!(self, FieldRef::Function(_) | FieldRef::ModelCall(_))
     }
 
     /// Whether the field is of the parent span.
-    pub const fn is_parent(&self) -> bool {
-        matches!(self, FieldRef::Parent | FieldRef::Attribute { parent: true, .. })
+    pub fn is_parent(&self) -> bool {
+        matches!(self.innermost(), FieldRef::Parent | FieldRef::Attribute { parent: true, .. })
     }
 
     /// Whether its value depends on other spans of the trace.
-    pub const fn is_trace_level(&self) -> bool {
+    pub fn is_trace_level(&self) -> bool {
         match self {
             FieldRef::Intrinsic { intrinsic, .. } => intrinsic.is_trace_level(),
             FieldRef::Attribute { parent, .. } => *parent,
-            FieldRef::AnySpan(_) | FieldRef::Parent => true,
+            FieldRef::Function(_) => self.innermost().is_trace_level(),
+            FieldRef::AnySpan(_) | FieldRef::Parent | FieldRef::ModelCall(_) => true,
         }
     }
 }
@@ -364,7 +407,9 @@ pub(crate) fn ends_name(character: char) -> bool {
 impl Display for FieldRef {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            FieldRef::Parent => f.write_str("parent"),
+            FieldRef::Parent | FieldRef::Function(_) | FieldRef::ModelCall(_) => {
+                f.write_str(self.key())
+            }
             FieldRef::AnySpan(name) => {
                 write!(f, "{ANY_SPAN}.")?;
                 write_name(f, name, false)

@@ -22,7 +22,10 @@ pub mod conditions;
 mod error;
 pub mod eval;
 mod field;
+mod function;
+pub mod ids;
 mod lexer;
+mod literals;
 mod normalize;
 mod parsed;
 mod parser;
@@ -39,7 +42,9 @@ pub use ast::{FieldExpr, Query};
 pub use check::{COMPARE_TOP_MAX, GROUP_FIELDS_BUCKETED_MAX, GROUP_FIELDS_MAX};
 pub use error::{EvalError, ParseError};
 pub use eval::{SpanFilter, SpanValues};
-pub use field::{FieldRef, ValueType, WILDCARD};
+pub use field::{FieldRef, ModelCallField, ValueType, WILDCARD};
+pub use function::FieldFunction;
+pub use literals::text_pattern;
 pub use parsed::ParsedQuery;
 pub use parser::{
     DEPTH_MAX, PATTERNS_MAX, QUERY_BYTES_MAX, parse, parse_field, parse_unchecked, parse_unfinished,

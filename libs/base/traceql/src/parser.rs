@@ -8,7 +8,7 @@ use std::sync::Arc;
 use crate::ast::Query;
 use crate::check;
 use crate::error::{ErrorAtOffset, ParseError};
-use crate::field::{FieldRef, WILDCARD};
+use crate::field::{FieldRef, ModelCallField, WILDCARD};
 use crate::lexer::{SpannedToken, Token, tokenize};
 use crate::pattern::RegexPattern;
 use crate::value::Static;
@@ -26,6 +26,8 @@ pub const QUERY_BYTES_MAX: usize = 128 * 1024;
 pub const DEPTH_MAX: usize = 128;
 /// The most regular expressions and phrases in a query: compiled, each may take a mebibyte.
 pub const PATTERNS_MAX: usize = 64;
+/// The deepest nesting of `json` and `pattern`.
+const FUNCTIONS_MAX: usize = 4;
 
 /// Parses and checks a query.
 ///
@@ -208,19 +210,47 @@ impl Parser {
 
     /// A field and nothing else.
     fn parse_field_ref(&mut self) -> ParseResult<FieldRef> {
-        let field = self.field_token()?;
-        let Some(field) = field else {
-            return Err(match self.peek() {
-                Token::Word(word) if word_literal(word).is_none() => {
-                    self.unknown_identifier_error(word)
-                }
-                _ => self.unexpected("an attribute or intrinsic"),
-            });
-        };
+        self.parse_optional_field(0)?.ok_or_else(|| self.missing_field_error())
+    }
+
+    fn missing_field_error(&self) -> ErrorAtOffset {
+        match self.peek() {
+            Token::Word(word) if word_literal(word).is_none() => {
+                self.unknown_identifier_error(word)
+            }
+            _ => self.unexpected("an attribute or intrinsic"),
+        }
+    }
+
+    /// The field that begins at the next token, if any. It stands within so many `functions`.
+    fn parse_optional_field(&mut self, functions: usize) -> ParseResult<Option<FieldRef>> {
         let offset = self.offset();
+        let is_call = self.tokens.get(self.at + 1).is_some_and(|of| of.token == Token::Symbol("("));
+        let name = ["json", "pattern"].into_iter().find(|name| self.peek_word() == Some(name));
+        let Some(name) = name.filter(|_| is_call) else {
+            let Some(field) = self.field_token()? else { return Ok(None) };
+            self.advance();
+            self.check(offset, || check::check_field(&field))?;
+            return Ok(Some(field));
+        };
+        if functions >= FUNCTIONS_MAX {
+            return Err(self.error_here(format!("more than {FUNCTIONS_MAX} nested functions")));
+        }
         self.advance();
-        self.check(offset, || check::check_field(&field))?;
-        Ok(field)
+        self.expect("(")?;
+        let argument = self.parse_optional_field(functions + 1)?;
+        let argument = argument.ok_or_else(|| self.missing_field_error())?;
+        self.check(offset, || check::check_function_argument(name, &argument))?;
+        let field = match (name == "json" && self.eat(","), self.peek().clone()) {
+            _ if name == "pattern" => argument.pattern(),
+            (true, Token::String(path)) => {
+                self.advance();
+                argument.json(&path)
+            }
+            _ => return Err(self.unexpected("a path, as in `json(span.order, \"customer.plan\")`")),
+        };
+        self.expect(")")?;
+        Ok(Some(field))
     }
 
     /// The field that the next token names, if any. Does not consume the token.
@@ -233,7 +263,10 @@ impl Parser {
             Token::Wildcard(scope) => Some(FieldRef::attribute(*scope, WILDCARD)),
             Token::Scoped(text) => match crate::plan::Intrinsic::from_scoped(text) {
                 Some(intrinsic) => Some(FieldRef::Intrinsic { intrinsic, short: false }),
-                None => return Err(self.error_here(format!("unknown intrinsic: {text}"))),
+                None => match ModelCallField::ALL.into_iter().find(|of| of.as_str() == &**text) {
+                    Some(field) => Some(FieldRef::ModelCall(field)),
+                    None => return Err(self.error_here(format!("unknown intrinsic: {text}"))),
+                },
             },
             Token::Word(word) if &**word == "parent" => Some(FieldRef::Parent),
             Token::Word(word) => crate::plan::Intrinsic::from_short(word)

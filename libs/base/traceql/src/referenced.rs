@@ -1,10 +1,12 @@
 //! Collects the fields that a query refers to. A search response shows them on every matched span.
 
+use clew_model::semconv::genai;
+
 use crate::ast::{
     Aggregate, FieldExpr, MetricsFunction, Pipeline, PipelineStage, Query, QueryBody, ScalarExpr,
     SpansetExpr,
 };
-use crate::field::{AttributeScope, FieldRef, Intrinsic, WILDCARD};
+use crate::field::{AttributeScope, FieldRef, Intrinsic, ModelCallField, WILDCARD};
 
 /// The fields a query mentions or selects, each once, in the order of their first mention. Two
 /// spellings of one intrinsic are one field; `.a` and `span.a` are two.
@@ -48,6 +50,12 @@ impl Query {
         ReferencedFields::from_query(self).with_phrase_fields()
     }
 
+    /// Advice for a sum that it has, if that may count the usage of a language model twice.
+    pub fn double_count_hint(&self) -> Option<String> {
+        let is_summed = |field: &FieldRef| self.to_string().contains(&format!("sum({field})"));
+        self.fields().iter().find_map(|of| of.double_count_hint("sum").filter(|_| is_summed(of)))
+    }
+
     /// Whether its result can depend on events, and so on log records.
     pub fn reads_events(&self) -> bool {
         let found = ReferencedFields::from_query(self);
@@ -56,6 +64,22 @@ impl Query {
 }
 
 impl FieldRef {
+    /// Advice for the function `sum` of this field, if several spans may have the same amount in it.
+    pub fn double_count_hint(&self, sum: &str) -> Option<String> {
+        let FieldRef::Attribute { name, .. } = self else { return None };
+        let tables = [
+            (genai::INPUT_TOKENS, ModelCallField::InputTokens),
+            (genai::OUTPUT_TOKENS, ModelCallField::OutputTokens),
+            (genai::TOTAL_TOKENS, ModelCallField::Tokens),
+            (genai::COST, ModelCallField::Cost),
+        ];
+        let once = tables.iter().find(|(names, _)| names.contains(&&**name))?.1.as_str();
+        Some(format!(
+            "This adds up all spans, so a call that both an agent and a proxy report counts twice. \
+             `{sum}({once})` counts each call once."
+        ))
+    }
+
     /// Whether a span has one value per event.
     pub fn is_event(&self) -> bool {
         self.fields().iter().any(crate::ScopedField::is_event)

@@ -5,6 +5,7 @@
 
 mod any_span;
 mod batch;
+mod computed;
 mod structure;
 
 use std::sync::Arc;
@@ -92,6 +93,8 @@ impl SelectedRows<'_> {
         let mut names = ValueInterner::default();
         let (codes, unknown) = match field {
             FieldRef::Parent => return Ok(None),
+            FieldRef::Function(_) => return self.function_column(field),
+            FieldRef::ModelCall(_) => return self.model_call_column().map(Some),
             FieldRef::AnySpan(name) => return self.any_span_column(name),
             FieldRef::Attribute { parent: true, scope, name } => {
                 return self.parent_column(&FieldRef::attribute(*scope, name));

@@ -235,6 +235,9 @@ fn field_value(
         FieldRef::Intrinsic { intrinsic, .. } => *intrinsic,
         FieldRef::AnySpan(name) => return attribute(&span.nearest_with(name)?, None, name, cursor),
         FieldRef::Parent => return None,
+        FieldRef::Function(_) | FieldRef::ModelCall(_) => {
+            return span.shown_computed(field, cursor);
+        }
     };
     let value = span
         .intrinsic(intrinsic)

@@ -365,7 +365,8 @@ fn is_span_level(field: &FieldRef) -> bool {
                 | Intrinsic::NestedSetRight
                 | Intrinsic::NestedSetParent
         ),
-        FieldRef::AnySpan(_) | FieldRef::Parent => false,
+        FieldRef::Function(_) => is_span_level(field.innermost()),
+        FieldRef::AnySpan(_) | FieldRef::Parent | FieldRef::ModelCall(_) => false,
     }
 }
 

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use clew_block::AttributeSelection;
+use clew_model::semconv::genai;
 use clew_model::trace::SpanRecord;
 use clew_model::{Trace, TraceId};
 use clew_proto::query::v1 as message;
@@ -33,10 +34,14 @@ impl Projection {
         let mut projection = Projection::default();
         projection.attributes.extend(weights.attribute().map(Arc::from));
         for field in fields {
-            match field {
+            match field.innermost() {
                 FieldRef::Attribute { name, .. } if **name == *WILDCARD => return None,
                 FieldRef::Attribute { scope: Some(AttributeScope::Resource), .. }
-                | FieldRef::Parent => {}
+                | FieldRef::Parent
+                | FieldRef::Function(_) => {}
+                FieldRef::ModelCall(_) => {
+                    projection.attributes.extend(genai::attributes().map(Arc::from))
+                }
                 FieldRef::Attribute { scope: None | Some(AttributeScope::Span), name, .. }
                 | FieldRef::AnySpan(name) => {
                     projection.attributes.push(Arc::clone(name));

@@ -6,8 +6,8 @@ use clew_model::semconv::{ErrorRole, SERVICE_NAME};
 use clew_traceql::conditions::{SERVICE_FIELD, VERSION_FIELD, environment_fields};
 use clew_traceql::{AttributeScope, FieldRef, parse_field};
 
-use crate::scan::{split_column, split_quoted, split_while};
-use crate::stored::AttributeNames;
+use crate::scan::{split_column, split_function, split_quoted, split_while};
+use crate::stored::{AttributeNames, may_be_path};
 
 /// The namespaces of the semantic conventions that describe an operation or the process that runs it.
 /// `db.system=redis duration>1s` asks for slow calls, not for all slow spans of traces with a call.
@@ -32,7 +32,7 @@ pub(crate) enum AttributeReach {
 /// The fields to group by or to select for a key: those that `stored` has, or else the most likely
 /// one. There are none if the text is no key.
 pub fn group_fields(key: &str, stored: &AttributeNames) -> Vec<FieldRef> {
-    let all = candidate_fields(key);
+    let all = stored.resolve_paths(candidate_fields(key));
     let mut found = Vec::from_iter(all.iter().filter(|field| stored.has_field(field)).cloned());
     // A span has one value of its own, but may log many.
     if found.first().is_some_and(|first| !first.is_event()) {
@@ -43,7 +43,12 @@ pub fn group_fields(key: &str, stored: &AttributeNames) -> Vec<FieldRef> {
 
 /// Whether the result of [`group_fields`] depends on which attributes are stored.
 pub fn is_ambiguous_key(key: &str) -> bool {
-    candidate_fields(key).len() > 1
+    candidate_fields(key).len() > 1 || is_path_key(key)
+}
+
+/// Whether a key may lead into the value of an attribute. Short keys, such as `pod`, do not.
+pub(crate) fn is_path_key(key: &str) -> bool {
+    key.contains('.') && !is_short_key(key) && candidate_fields(key).iter().any(may_be_path)
 }
 
 fn candidate_fields(key: &str) -> Vec<FieldRef> {
@@ -130,13 +135,13 @@ pub(crate) fn resolve_stage_keys(
                 rest.split_at(rest.len() - split_quoted(rest).map_or(0, |(_, after)| after.len()))
             }
             c if is_separator(c) => rest.split_at(c.len_utf8()),
-            _ => split_while(rest, |c| !is_separator(c)),
+            _ => split_function(rest).unwrap_or_else(|| split_while(rest, |c| !is_separator(c))),
         };
         // A scope with a name in quotes is a field already.
         let is_key = is_in_list
             && match character {
                 '"' => resolved.trim_end().ends_with(['(', ',']),
-                c => !is_separator(c) && !after.starts_with('"') && !resolved.ends_with('"'),
+                c => !is_separator(c) && !after.starts_with(['"', '(']) && !resolved.ends_with('"'),
             };
         match is_key.then(|| fields_of(part)).filter(|fields| !fields.is_empty()) {
             Some(fields) => resolved

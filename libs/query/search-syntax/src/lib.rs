@@ -1,7 +1,7 @@
 //! The search syntax for those who do not write TraceQL: words, "phrases" and `key=value`, with `OR`,
 //! `NOT` and parentheses. `docs/reference/search-syntax.md` has the grammar.
 //!
-//! Pure: a filter always has the same translation. Only the keys of groups depend on what is stored.
+//! Pure. Only the keys of groups, and keys that lead into JSON, depend on what is stored.
 
 mod comparison;
 mod ids;
@@ -25,7 +25,7 @@ use clew_traceql::{ParseError, QUERY_BYTES_MAX};
 
 pub use self::ids::TraceMention;
 pub use self::keys::{group_fields, is_ambiguous_key};
-use self::lexer::TokenizedText;
+use self::lexer::{Term, TokenKind, TokenizedText};
 use self::parser::ParsedText;
 pub use self::readings::FieldComparison;
 pub use self::stored::{AttributeNames, required_environment, required_service};
@@ -41,7 +41,7 @@ pub struct Translation {
     pub stages: String,
     /// Says what was left out, or taken for text.
     pub note: Option<String>,
-    /// Whether `stages` depends on which attributes are stored.
+    /// Whether `query` depends on which attributes are stored.
     pub has_ambiguous_keys: bool,
     /// The trace that the text names, or may name.
     pub trace: Option<TraceMention>,
@@ -90,8 +90,11 @@ pub fn translate(text: &str, stored: &AttributeNames) -> Result<Translation, Par
     let TokenizedText { tokens, stages_start, taken_for_words } = lexer::tokenize(text);
     let ParsedText { clauses: nodes, implicit_group } = parser::parse(text, &tokens)?;
     let writer = FilterWriter::new(text, &tokens);
-    let (starts, clauses): (Vec<usize>, Vec<Clause>) = writer.clauses(&nodes).into_iter().unzip();
-    let mut has_ambiguous_keys = false;
+    let (starts, clauses): (Vec<usize>, Vec<Clause>) =
+        writer.clauses(&nodes, stored).into_iter().unzip();
+    let mut has_ambiguous_keys = tokens.iter().any(|token| {
+        matches!(&token.kind, TokenKind::Term(Term::Comparison(of)) if keys::is_path_key(of.key))
+    });
     let stages = keys::resolve_stage_keys(text[stages_start..].trim_end(), |key| {
         has_ambiguous_keys |= is_ambiguous_key(key);
         group_fields(key, stored)

@@ -7,10 +7,11 @@ use clew_traceql::{AttributeScope, FieldRef, Intrinsic, SpanKind, SpanStatus, St
 
 use crate::comparison::{Comparison, ComparisonNotation, time_unit};
 use crate::ids::{TraceMention, is_span_key, names_trace, span_id};
-use crate::keys::{AttributeReach, fields_of_key, is_level_key, known_fields};
+use crate::keys::{AttributeReach, fields_of_key, is_level_key, is_path_key, known_fields};
 use crate::levels::level_readings;
 use crate::numbers::{DIGITS_MAX, NUMBER_PATTERN, above_pattern, is_number, ranges_with_prefix};
 use crate::spellings::{other_cases, part_pattern};
+use crate::stored::AttributeNames;
 use crate::values::{ComparedValue, ValueTest};
 
 /// The parts of a comparison in TraceQL.
@@ -43,16 +44,17 @@ fn write_reading(reading: &Reading) -> String {
 
 /// Where a comparison stands in a search.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct ClauseContext {
+pub(crate) struct ClauseContext<'a> {
+    pub(crate) stored: &'a AttributeNames,
     pub(crate) reach: AttributeReach,
     /// A span passes a filter if one of its events does. So with a negation, nearly every span that
     /// logs twice would pass, and events are only read where the key names them.
     pub(crate) is_negated: bool,
 }
 
-impl ClauseContext {
-    pub(crate) const fn negated(self) -> ClauseContext {
-        ClauseContext { reach: AttributeReach::Trace, is_negated: !self.is_negated }
+impl ClauseContext<'_> {
+    pub(crate) const fn negated(self) -> Self {
+        ClauseContext { reach: AttributeReach::Trace, is_negated: !self.is_negated, ..self }
     }
 }
 
@@ -81,7 +83,7 @@ impl Comparison<'_> {
     }
 
     /// The ways in which a span can pass a part of the test, in TraceQL.
-    pub(crate) fn alternatives(&self, test: &ValueTest, context: ClauseContext) -> Vec<String> {
+    pub(crate) fn alternatives(&self, test: &ValueTest, context: ClauseContext<'_>) -> Vec<String> {
         let write = |test, context| any_of(self.alternatives(test, context));
         match test {
             ValueTest::Any(tests) => {
@@ -94,12 +96,15 @@ impl Comparison<'_> {
     }
 
     /// The same for a test that has no parts, the most likely first.
-    pub(crate) fn readings(&self, test: &ValueTest, context: ClauseContext) -> Vec<Reading> {
+    pub(crate) fn readings(&self, test: &ValueTest, context: ClauseContext<'_>) -> Vec<Reading> {
         let asks_for_absence = test.single().is_some_and(|(operator, value)| {
             !value.is_quoted
                 && matches!((operator, value.text.as_str()), ("=", "nil") | ("!=", "*"))
         });
         let mut fields = fields_of_key(self.key, context.reach);
+        if is_path_key(self.key) {
+            fields = context.stored.resolve_paths(fields);
+        }
         if (context.is_negated || asks_for_absence) && !fields[0].is_event() {
             fields.retain(|field| !field.is_event());
         }

@@ -147,7 +147,15 @@ pub(crate) fn split_key(text: &str, colons: bool) -> Option<(&str, &str)> {
 
 /// A key. As in SQL, one in quotes may have any characters.
 pub(crate) fn split_column(text: &str) -> Option<(&str, &str)> {
-    split_quoted_key(text).or_else(|| split_key(text, true))
+    split_function(text).or_else(|| split_quoted_key(text)).or_else(|| split_key(text, true))
+}
+
+/// A field such as `json(span.order, "plan")`, as TraceQL writes it.
+pub(crate) fn split_function(text: &str) -> Option<(&str, &str)> {
+    let is_call = text.starts_with("json(") || text.starts_with("pattern(");
+    let ends = text.bytes().take(if is_call { KEY_BYTES_MAX } else { 0 }).zip(1..);
+    let mut splits = ends.filter(|(byte, _)| *byte == b')').map(|(_, end)| text.split_at(end));
+    splits.find(|(key, _)| clew_traceql::parse_field(key).is_ok())
 }
 
 pub(crate) fn split_quoted_key(text: &str) -> Option<(&str, &str)> {

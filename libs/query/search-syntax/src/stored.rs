@@ -30,15 +30,37 @@ impl FromIterator<(AttributeScope, String)> for AttributeNames {
 impl AttributeNames {
     /// Whether some span may have the field.
     pub(crate) fn has_field(&self, field: &FieldRef) -> bool {
-        let (scope, name) = match field {
+        let (scope, name) = match field.innermost() {
             FieldRef::Attribute { scope, name, .. } => (*scope, name),
             FieldRef::AnySpan(name) => (None, name),
-            FieldRef::Intrinsic { .. } | FieldRef::Parent => return true,
+            _ => return true,
         };
         let scopes = self.0.get(&**name);
         scopes.is_some_and(|scopes| {
             AttributeScope::expand(scope).any(|scope| scopes.contains(&scope))
         })
+    }
+
+    /// The fields that a key may mean. If no span has any of them, but one has an attribute with which
+    /// they begin, they are paths into that: `app.order.plan` is `json(.app.order, "plan")`.
+    pub(crate) fn resolve_paths(&self, fields: Vec<FieldRef>) -> Vec<FieldRef> {
+        let inside = |field: &FieldRef| {
+            let name = field.key();
+            name.rmatch_indices('.').filter(|(at, _)| *at <= NAME_BYTES_MAX).find_map(|(at, _)| {
+                let outer = match field {
+                    &FieldRef::Attribute { parent, scope, .. } => {
+                        FieldRef::Attribute { parent, scope, name: name[..at].into() }
+                    }
+                    _ => FieldRef::AnySpan(name[..at].into()),
+                };
+                self.has_field(&outer).then(|| outer.json(&name[at + 1..]))
+            })
+        };
+        if fields.iter().any(|field| self.has_field(field)) {
+            return fields;
+        }
+        let paths = Vec::from_iter(fields.iter().filter(|of| may_be_path(of)).filter_map(inside));
+        if paths.is_empty() { fields } else { paths }
     }
 
     /// A sentence for each condition of a filter whose attribute no span has.
@@ -52,6 +74,7 @@ impl AttributeNames {
     }
 
     fn describe_unknown(&self, field: &FieldRef) -> String {
+        let field = field.innermost();
         let name = field.key();
         if let Some(scope) = self.0.get(name).and_then(BTreeSet::first) {
             let meant = FieldRef::attribute(Some(*scope), name);
@@ -68,6 +91,11 @@ impl AttributeNames {
             format!("{sentence} Did you mean {}?", names.join(" or "))
         }
     }
+}
+
+/// Whether the end of a field's name may be a path into another attribute.
+pub(crate) fn may_be_path(field: &FieldRef) -> bool {
+    matches!(field, FieldRef::Attribute { name, .. } | FieldRef::AnySpan(name) if name.contains('.'))
 }
 
 /// `userId` is like `user.id`, and `status_code` like `http.response.status_code`.

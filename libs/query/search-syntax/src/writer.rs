@@ -8,7 +8,6 @@ use clew_model::logs::{SEVERITY_NUMBER, Severity};
 use clew_traceql::conditions::{all_of, any_of, escape_regex};
 use clew_traceql::{PATTERNS_MAX, Static};
 
-use crate::Clause;
 use crate::ids::from_header;
 use crate::keys::AttributeReach;
 use crate::lexer::{Term, Token, TokenKind, trim_punctuation};
@@ -17,6 +16,7 @@ use crate::parser::{Node, NodeKind};
 use crate::readings::{ClauseContext, FieldComparison};
 use crate::spellings::url_spelling;
 use crate::values::unescaped_characters;
+use crate::{AttributeNames, Clause};
 
 /// Of a long message, only this many words are searched for. That leaves room for other patterns.
 const WORDS_MAX: usize = PATTERNS_MAX / 2;
@@ -63,10 +63,14 @@ impl<'a> FilterWriter<'a> {
     }
 
     /// The distinct clauses, each with its offset in the text.
-    pub(crate) fn clauses(&self, nodes: &[Node<'a>]) -> Vec<(usize, Clause)> {
+    pub(crate) fn clauses(
+        &self,
+        nodes: &[Node<'a>],
+        stored: &AttributeNames,
+    ) -> Vec<(usize, Clause)> {
         // A condition on its own selects the spans that have the attribute.
         let reach = if nodes.len() > 1 { AttributeReach::Trace } else { AttributeReach::Span };
-        let context = ClauseContext { reach, is_negated: false };
+        let context = ClauseContext { stored, reach, is_negated: false };
         let mut seen = BTreeSet::new();
         let clause = |node: &Node<'a>| {
             let expression = self.write(node, context).filter(|new| seen.insert(new.clone()))?;
@@ -92,7 +96,7 @@ impl<'a> FilterWriter<'a> {
         }
     }
 
-    fn condition(&self, node: &Node<'a>, context: ClauseContext) -> Option<FieldComparison> {
+    fn condition(&self, node: &Node<'a>, context: ClauseContext<'_>) -> Option<FieldComparison> {
         match &node.kind {
             NodeKind::Term(Term::Comparison(comparison)) if comparison.test.single().is_some() => {
                 let readings = comparison.readings(&comparison.test, context);
@@ -111,7 +115,7 @@ impl<'a> FilterWriter<'a> {
     }
 
     /// An operand of `&&`, or `None` if all words of the node are left out.
-    fn write(&self, node: &Node<'a>, context: ClauseContext) -> Option<String> {
+    fn write(&self, node: &Node<'a>, context: ClauseContext<'_>) -> Option<String> {
         let write_each = |nodes: &[Node<'a>], context| {
             Some(Vec::from_iter(nodes.iter().filter_map(|node| self.write(node, context))))
                 .filter(|all| !all.is_empty())
@@ -136,7 +140,7 @@ impl<'a> FilterWriter<'a> {
         &self,
         term: &Term<'a>,
         range: &Range<usize>,
-        context: ClauseContext,
+        context: ClauseContext<'_>,
     ) -> Option<Vec<String>> {
         let word = self.as_word(term, range);
         if word.is_some_and(|word| self.words.iter().take(WORDS_MAX).all(|kept| *kept != word)) {
@@ -159,7 +163,7 @@ impl<'a> FilterWriter<'a> {
     }
 
     /// A word may also be an ID, a number or a pattern.
-    fn word_alternatives(&self, word: &str, context: ClauseContext) -> Vec<String> {
+    fn word_alternatives(&self, word: &str, context: ClauseContext<'_>) -> Vec<String> {
         if let Some(all) = wildcard_alternatives(word) {
             return all;
         }

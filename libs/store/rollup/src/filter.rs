@@ -7,6 +7,7 @@
 use std::cell::Cell;
 
 use clew_model::semconv::{SERVICE_NAME, SERVICE_NAMESPACE};
+use clew_traceql::eval::EventLinkCursor;
 use clew_traceql::{
     AttributeScope, CompareOp, FieldExpr, FieldRef, Intrinsic, ScopedField, SpanFilter, SpanKind,
     SpanStatus, SpanValues, Static,
@@ -107,7 +108,10 @@ impl RollupOptions {
             }
         };
         let fields = field.fields();
-        !field.is_parent() && !fields.is_empty() && fields.iter().all(is_stored)
+        !field.is_parent()
+            && !field.is_computed()
+            && !fields.is_empty()
+            && fields.iter().all(is_stored)
     }
 }
 
@@ -287,7 +291,7 @@ impl FilterTerm {
 fn single_field(expr: &FieldExpr) -> Option<ScopedField> {
     let FieldExpr::Field(field) = expr else { return None };
     match &*field.fields() {
-        [only] if !field.is_parent() => Some(only.clone()),
+        [only] if !field.is_parent() && !field.is_computed() => Some(only.clone()),
         _ => None,
     }
 }
@@ -383,6 +387,10 @@ impl SpanValues for SeriesValues<'_> {
             Some(nanos) => Some(Static::Duration(i64::try_from(nanos).unwrap_or(i64::MAX))),
             None => self.read(&ScopedField::Intrinsic(intrinsic)),
         }
+    }
+
+    fn computed(&self, _: &FieldRef, _: EventLinkCursor) -> Option<Static> {
+        self.unknown()
     }
 
     fn event_count(&self) -> usize {

@@ -65,8 +65,11 @@ impl ToolCall {
         if clew_search_syntax::is_traceql(text) {
             return Ok(text.to_owned());
         }
-        let range =
-            if text.contains('|') { self.arguments.window()?.range() } else { Default::default() };
+        let range = if text.contains(['|', '.']) {
+            self.arguments.window()?.range()
+        } else {
+            Default::default()
+        };
         let query = TranslateQuery { q: Some(text.to_owned()), range, suggest: None };
         Ok(self.query(query).await?.0.query)
     }

@@ -24,6 +24,8 @@ export interface Group {
   /** In seconds; NaN without requests. */
   p50: number;
   p99: number;
+  /** The time of all its requests, in seconds. */
+  total?: number;
   /** Whether its failures are highlighted. */
   isFailing?: boolean;
 }
@@ -33,6 +35,7 @@ const COLUMNS = {
   errors: { title: 'Errors', measure: errorRateOf },
   p50: { title: 'p50', measure: (group: Group) => group.p50 },
   p99: { title: 'p99', measure: (group: Group) => group.p99 },
+  total: { title: 'Total time', measure: (group: Group) => group.total ?? 0 },
 };
 type Column = keyof typeof COLUMNS;
 
@@ -44,7 +47,7 @@ interface Props {
   filter?: string;
   groups: Group[];
   subject: Subject;
-  rankBy?: 'requests' | 'p99';
+  rankBy?: 'requests' | 'total';
   /** Whether names are code, which may take several lines. */
   isCode?: boolean;
   /** What stands above the rows. */
@@ -54,7 +57,9 @@ interface Props {
 export function BreakdownCard(props: Props) {
   const { title, heading, hint, filter = '', subject, rankBy = 'requests', isCode, children } = props;
   const parameter = heading.toLowerCase();
-  const columns = Object.keys(COLUMNS) as Column[];
+  const columns = (Object.keys(COLUMNS) as Column[]).filter(
+    column => column !== 'total' || rankBy === column,
+  );
   const order = columns.find(column => column === place.value.query.get(parameter)) ?? rankBy;
   const { measure } = COLUMNS[order];
   const groups = props.groups.toSorted((a, b) => measure(b) - measure(a));
@@ -94,7 +99,7 @@ export function BreakdownCard(props: Props) {
                 figureHref(figureOf(subject, filter, allOf(group.condition, condition)), { view });
               return (
                 <tr key={group.key}>
-                  <td>{nameOf(group, search('', rankBy === 'p99' ? 'spans' : undefined))}</td>
+                  <td>{nameOf(group, search('', rankBy === 'total' ? 'spans' : undefined))}</td>
                   <td class="number">
                     <a href={search()} title={`${exactCount(group.requests)} in all. Show their traces`}>
                       {formatRate(group.requests / subject.seconds)}
@@ -111,6 +116,7 @@ export function BreakdownCard(props: Props) {
                   </td>
                   <td class="number wide">{formatLatency(group.p50)}</td>
                   <td class="number">{formatLatency(group.p99)}</td>
+                  {group.total !== undefined && <td class="number">{formatLatency(group.total)}</td>}
                 </tr>
               );
             })}

@@ -17,7 +17,10 @@ const NAME_LENGTH_MAX = 80;
 /** A span that repeats the query of a sibling is no call, so rollups have no operation of its name. */
 function isCounted({ operation }: Statement, { operations = [] }: Subject): boolean {
   const isPrecise = ({ name }: RequestHealth) => !/\*|^<other>$/.test(name) && name.length < NAME_LENGTH_MAX;
-  return operations.length === 0 || operations.some(each => each.name === operation || !isPrecise(each));
+  const isNamed = ({ name }: RequestHealth) => name.replace(/\s+/g, ' ') === operation || name === operation;
+  // A pattern with a placeholder may stand for other names.
+  if (operations.length === 0 || /[*?]/.test(operation)) return true;
+  return operations.some(each => isNamed(each) || !isPrecise(each));
 }
 
 export function StatementsCard({ subject }: { subject: Subject }) {
@@ -34,8 +37,8 @@ export function StatementsCard({ subject }: { subject: Subject }) {
     <BreakdownCard
       title="Slowest statements"
       heading="Statement"
-      hint={load.value?.isTruncated && `the ${GROUPS_MAX} slowest`}
-      rankBy="p99"
+      hint={load.value?.isTruncated && `the ${GROUPS_MAX} with the most time`}
+      rankBy="total"
       isCode
       {...{ subject, filter, groups }}
     >

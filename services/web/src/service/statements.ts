@@ -1,4 +1,4 @@
-// Rate, errors and latency of the statements of a database. Rollups lack statements, so these come from spans.
+// Rate, errors and latency of the statements of a database, by their patterns. Rollups lack statements, so these come from spans.
 import { attribute, type Incomplete, type KeyValue, textOf } from '../api.ts';
 import type { InstantSeries } from '../generated/api.ts';
 import { STATEMENT } from '../generated/attributes.ts';
@@ -8,7 +8,7 @@ import { allOf, anyOf, equals, escapeRegex, innermostCalls, inScope, quote } fro
 import type { Group } from './breakdown.tsx';
 
 export interface Statement extends Group {
-  /** The name of its spans. */
+  /** The pattern of the name of its spans. */
   operation: string;
 }
 
@@ -22,8 +22,10 @@ export const GROUPS_MAX = 100;
 const VALUE_LENGTH_MAX = 200;
 /** Proxies commonly refuse longer addresses than 8 kB. */
 const CONDITIONS_BYTES_MAX = 4000;
-const FIELDS = [...inScope('span', STATEMENT), 'name'];
+const NAME = 'pattern(name)';
+const FIELDS = [...inScope('span', STATEMENT).map(field => `pattern(${field})`), NAME];
 const BY = ` by (${FIELDS.join(', ')})`;
+const TOTAL_TIME = 'sum_over_time(duration)';
 const QUANTILES = 'quantile_over_time(duration, .5, .99)';
 
 const quantileOf = ({ labels }: { labels: KeyValue[] }) => Number(textOf(attribute(labels, 'p')));
@@ -58,32 +60,33 @@ async function chooseSelector(filter: string, range: Span, signal: AbortSignal):
 async function loadGroups(select: Selector, wanted: string, range: Span, signal: AbortSignal) {
   const load = (condition: string, aggregate: string) =>
     queryInstant(`${select(allOf(wanted, condition))} | ${aggregate}${BY}`, range, signal);
-  const [requests, failures, quantiles] = await Promise.all([
+  const [requests, failures, quantiles, times] = await Promise.all([
     load('', 'count_over_time()'),
     load('status = error', 'count_over_time()'),
     load('', QUANTILES),
+    load('', TOTAL_TIME),
   ]);
   const byKey = (series: InstantSeries[]) =>
     new Map(series.map(each => [identify(each).key, Number(each.value ?? 0)]));
-  const failed = byKey(failures.series);
+  const [failed, total] = [byKey(failures.series), byKey(times.series)];
   const [p50, p99] = [0.5, 0.99].map(p => byKey(quantiles.series.filter(each => quantileOf(each) === p)));
   const groups = requests.series.map((series): Statement => {
     const group = identify(series);
-    const operation = textOf(attribute(series.labels, 'name'));
+    const operation = textOf(attribute(series.labels, NAME));
     return {
       ...group,
       // An outer layer has the same statement, under another name.
-      condition:
-        group.name === operation ? group.condition : allOf(group.condition, equals('name', operation)),
+      condition: group.name === operation ? group.condition : allOf(group.condition, equals(NAME, operation)),
       operation,
       requests: Number(series.value ?? 0),
       failures: failed.get(group.key) ?? 0,
+      total: total.get(group.key) ?? 0,
       p50: p50?.get(group.key) ?? NaN,
       p99: p99?.get(group.key) ?? NaN,
     };
   });
   return {
-    ...incompleteOf(requests, failures, quantiles),
+    ...incompleteOf(requests, failures, quantiles, times),
     groups: groups.filter(group => group.requests > 0),
   };
 }
@@ -103,14 +106,10 @@ function batchesOf(conditions: string[]): string[][] {
   return batches;
 }
 
-/** The slowest statements. Those with IDs in them can make millions of groups. */
+/** The statements that take most time in all. Generated ones can have any number of patterns. */
 export async function loadStatements(filter: string, range: Span, signal: AbortSignal): Promise<Statements> {
   const select = await chooseSelector(filter, range, signal);
-  const top = await queryInstant(
-    `${select('')} | quantile_over_time(duration, .99)${BY} | topk(${GROUPS_MAX})`,
-    range,
-    signal,
-  );
+  const top = await queryInstant(`${select('')} | ${TOTAL_TIME}${BY} | topk(${GROUPS_MAX})`, range, signal);
   if (top.series.length < GROUPS_MAX) {
     return { ...(await loadGroups(select, '', range, signal)), isTruncated: false };
   }

@@ -1,9 +1,9 @@
 // Completions with the names and values that the traces have.
 
-import { json } from '../api.ts';
-import type { TagNamesV2, TagValuesV2, TypedValue } from '../generated/api.ts';
+import { attribute, json, seconds, textOf } from '../api.ts';
+import type { SearchResponse, TagNamesV2, TagValuesV2, TypedValue } from '../generated/api.ts';
 import { ROUTE } from '../generated/attributes.ts';
-import { tenant } from '../route.ts';
+import { span, tenant } from '../route.ts';
 import { scopeQuery } from '../scope.ts';
 import { type Context, contextAt } from './context.ts';
 import { fieldName, fieldOfKey } from './keys.ts';
@@ -77,11 +77,36 @@ async function completeTerm(before: string, abort: AbortSignal): Promise<Complet
       text: `${text.replace(/^(span|resource)\./, '')}=`,
       note,
     }));
-    const distinct = [...new Map(options.map(option => [option.text, option])).values()];
+    const all = [...options, ...(await pathsBelow(key, known, abort))];
+    const distinct = [...new Map(all.map(option => [option.text, option])).values()];
     return { from, options: ranked(distinct, key).slice(0, SHOWN_MAX) };
   }
-  const field = (await fieldOfKey(key, abort)).replace(/^any\./, '.');
+  const field = (await fieldOfKey(key, abort)).replace(/^(json\()?any\./, '$1.');
   return { from, options: ranked(await values(field, '', abort), partial).slice(0, SHOWN_MAX) };
+}
+
+/** The paths to the values in JSON. Positions in arrays are left out, because a path without them means any. */
+export function pathsIn(value: unknown, path = ''): string[] {
+  if (Array.isArray(value)) return value.flatMap(element => pathsIn(element, path));
+  if (typeof value !== 'object' || value === null) return path ? [path] : [];
+  return Object.entries(value).flatMap(([key, inner]) => pathsIn(inner, `${path}.${key}`));
+}
+
+/** If a key begins with an attribute: the keys that lead into its JSON or its map, in the latest spans. */
+async function pathsBelow(key: string, known: Completion[], signal: AbortSignal): Promise<Completion[]> {
+  const nameOf = ({ text }: Completion) => text.replace(/^(span|resource|event)\./, '');
+  const outer = known.findLast(field => key.startsWith(`${nameOf(field)}.`));
+  if (!outer) return [];
+  const whole = `json(${outer.text}, "")`;
+  const parameters = { q: `{ ${whole} =~ "[{].*" }`, limit: 50, ...scopeQuery(), ...seconds(span()) };
+  const { traces = [] } = await json<SearchResponse>('api/search', parameters, { signal });
+  const spans = traces.flatMap(({ spanSets = [] }) => spanSets).flatMap(set => set.spans ?? []);
+  return spans.flatMap(({ attributes = [] }) => {
+    const value = attribute(attributes, whole);
+    const texts = (value?.arrayValue?.values ?? [value]).map(textOf);
+    const paths = texts.flatMap(text => (text.startsWith('{') ? pathsIn(JSON.parse(text)) : []));
+    return paths.map(path => ({ text: `${nameOf(outer)}${path}=`, note: 'JSON' }));
+  });
 }
 
 /** Those that contain what is typed, best first: at their beginning, at that of a word, anywhere. */

@@ -33,7 +33,7 @@ export function labelCondition(field: string, label: AnyValue | undefined): Cond
 
 /** The conditions that find the spans of a series that is grouped by these fields. Labels omit missing values. */
 export function groupConditions(by: string[], labels: KeyValue[]): Condition[] {
-  const plain = (field: string) => fieldsOf(field)[0]?.replace(/^\.|["\\]/g, '');
+  const plain = (field: string) => fieldsOf(field)[0]?.replace(/^\.|["`\\\s]/g, '');
   return by.map(field => labelCondition(field, labels.find(({ key }) => plain(key) === plain(field))?.value));
 }
 

@@ -12,7 +12,7 @@ export function fieldName(scope: string, tag: string): string {
 }
 
 /** With `readsNames`, a key stands for the attributes that spans of the page's time range have. */
-export function translate(q: string, signal?: AbortSignal, readsNames = q.includes('|')) {
+export function translate(q: string, signal?: AbortSignal, readsNames = /[|.]/.test(q)) {
   return json<TranslateResponse>(
     'api/search/translate',
     { q, ...(readsNames && seconds(span())) },

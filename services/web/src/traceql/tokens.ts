@@ -10,7 +10,14 @@ export interface Token {
   at: number;
 }
 
+const TEXT = /"(?:\\.|[^"\\])*"|`[^`]*`/.source;
+const call = (field: string) => `(?:json|pattern)\\(\\s*(?:${field})\\s*(?:,\\s*(?:${TEXT})\\s*)?\\)`;
+const PLAIN_FIELD = `(?:[^\\s(),"\`]|${TEXT})+`;
+/** A whole call of `json` or `pattern` stands wherever the name of a field does. They nest four deep. */
+const FUNCTION = [1, 2, 3].reduce(inner => call(`${inner}|${PLAIN_FIELD}`), call(PLAIN_FIELD));
+
 const PIECES: [Kind, RegExp][] = [
+  ['name', new RegExp(FUNCTION, 'y')],
   ['space', /\s+/y],
   ['text', /"(?:\\.|[^"\\])*"?|`[^`]*`?/y],
   ['number', /\d[\w.µ]*/y],

@@ -8,7 +8,7 @@ use super::any_field::{find_phrase, wildcard_value};
 use super::arithmetic;
 use crate::ast::ArithmeticOp;
 use crate::error::EvalError;
-use crate::field::{AttributeScope, FieldRef, Intrinsic, ScopedField, WILDCARD};
+use crate::field::{AttributeScope, FieldRef, Intrinsic, ModelCallField, ScopedField, WILDCARD};
 use crate::phrase::Phrase;
 use crate::value::{CompareOp, Static, compare_any};
 
@@ -40,6 +40,10 @@ pub trait SpanValues {
     /// else the first in the trace. The default is for a span that is known without its trace.
     fn nearest_attribute(&self, name: &str) -> Option<Static> {
         self.unscoped_attribute(name)
+    }
+    /// The value of a field that [is computed](FieldRef::is_computed).
+    fn computed(&self, _field: &FieldRef, _cursor: EventLinkCursor) -> Option<Static> {
+        None
     }
     /// The attribute of the span or, if that counts as absent, of its resource.
     fn unscoped_attribute(&self, name: &str) -> Option<Static> {
@@ -137,6 +141,10 @@ pub(crate) enum FieldSlot {
     OfParent(Option<AttributeScope>, Arc<str>),
     /// On the nearest span of the trace that has it.
     Nearest(Arc<str>),
+    /// A function of the value in another slot.
+    Function(FieldRef, Box<FieldSlot>),
+    /// In the call to a model for which the span stands.
+    ModelCall(ModelCallField),
     /// Nowhere: the parent span as a whole, which is not a value.
     Nowhere,
 }
@@ -315,6 +323,10 @@ impl FieldSlot {
     pub(crate) fn from_field(field: &FieldRef) -> FieldSlot {
         match field {
             FieldRef::Parent => FieldSlot::Nowhere,
+            FieldRef::Function(_) => {
+                FieldSlot::Function(field.clone(), Box::new(Self::from_field(field.innermost())))
+            }
+            FieldRef::ModelCall(field) => FieldSlot::ModelCall(*field),
             FieldRef::AnySpan(name) => FieldSlot::Nearest(Arc::clone(name)),
             FieldRef::Attribute { parent: true, scope, name } => {
                 FieldSlot::OfParent(*scope, Arc::clone(name))
@@ -332,6 +344,7 @@ impl FieldSlot {
     fn matches_kind(&self, is_of_kind: fn(&ScopedField) -> bool) -> bool {
         match self {
             FieldSlot::At(field) => is_of_kind(field),
+            FieldSlot::Function(_, argument) => argument.matches_kind(is_of_kind),
             FieldSlot::Wildcard(Some(scope)) => {
                 is_of_kind(&ScopedField::Attribute(*scope, Arc::from(WILDCARD)))
             }
@@ -349,6 +362,14 @@ impl FieldSlot {
     fn look_up(&self, span: &dyn SpanValues, cursor: EventLinkCursor) -> FieldLookup {
         let value = match self {
             FieldSlot::Nowhere => return FieldLookup::NoEventOrLink,
+            FieldSlot::Function(..)
+                if cursor.event.is_none() && self.matches_kind(ScopedField::is_event)
+                    || cursor.link.is_none() && self.matches_kind(ScopedField::is_link) =>
+            {
+                return FieldLookup::NoEventOrLink;
+            }
+            FieldSlot::Function(field, _) => span.computed(field, cursor),
+            FieldSlot::ModelCall(field) => span.computed(&FieldRef::ModelCall(*field), cursor),
             FieldSlot::Unscoped(name) => span.unscoped_attribute(name),
             FieldSlot::Nearest(name) => span.nearest_attribute(name),
             FieldSlot::Wildcard(scope) => Some(wildcard_value(*scope, span, cursor)),

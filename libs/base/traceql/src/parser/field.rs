@@ -249,10 +249,7 @@ impl Parser {
     }
 
     fn parse_primary(&mut self) -> ParseResult<FieldExprWithHeight> {
-        let offset = self.offset();
-        if let Some(field) = self.field_token()? {
-            self.advance();
-            self.check(offset, || check::check_field(&field))?;
+        if let Some(field) = self.parse_optional_field(0)? {
             return Ok(TreeWithHeight { tree: FieldExpr::Field(field), height: 1 });
         }
         match self.peek() {

@@ -8,6 +8,8 @@
 use std::ops::Bound;
 use std::sync::Arc;
 
+use clew_model::semconv::genai::usage_attributes;
+
 use super::{
     AnyFieldCondition, AttributeScope, CONDITIONS_MAX, Prefilter, ScopedField, ValuePredicate,
 };
@@ -63,7 +65,8 @@ fn may_fail(node: &Predicate) -> Prefilter {
 fn is_multivalued(slot: &FieldSlot) -> bool {
     match slot {
         FieldSlot::At(field) => field.is_event() || field.is_link(),
-        FieldSlot::Unscoped(_) | FieldSlot::Nearest(_) => false,
+        FieldSlot::Unscoped(_) | FieldSlot::Nearest(_) | FieldSlot::ModelCall(_) => false,
+        FieldSlot::Function(_, argument) => is_multivalued(argument),
         FieldSlot::Wildcard(_) | FieldSlot::OfParent(..) | FieldSlot::Nowhere => true,
     }
 }
@@ -89,6 +92,16 @@ fn require_field(slot: &FieldSlot) -> Prefilter {
 fn test_on_slot(slot: &FieldSlot, test: &ValuePredicate) -> Prefilter {
     match slot {
         FieldSlot::Nowhere => Prefilter::None,
+        // For an index, a map may exist.
+        FieldSlot::Function(_, argument) => match &**argument {
+            // An empty name has no term.
+            FieldSlot::At(ScopedField::Intrinsic(_)) => Prefilter::All,
+            argument => require_field(argument),
+        },
+        FieldSlot::ModelCall(_) => Prefilter::or(usage_attributes().map(|name| {
+            let field = ScopedField::Attribute(AttributeScope::Span, name.into());
+            Prefilter::condition(field, ValuePredicate::Exists)
+        })),
         // Indexes know the attributes of a span, not those of others.
         FieldSlot::OfParent(..) | FieldSlot::Nearest(_) => Prefilter::All,
         FieldSlot::Wildcard(scope) => match test {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use clew_rollup::without_ids;
+use clew_traceql::text_pattern;
 
 use super::observation::SpanObservation;
 use super::sample::{GROWTH_MIN, REQUESTS_MIN, SampleGroups, share};
@@ -19,7 +19,7 @@ pub(super) fn name_statement(cause: &mut Cause, groups: &mut SampleGroups<'_>) {
     let mut by_pattern = BTreeMap::<_, Vec<&SpanObservation>>::new();
     for observation in &groups.affected {
         if let Some(statement) = &observation.statement {
-            by_pattern.entry(without_ids(statement)).or_default().push(observation);
+            by_pattern.entry(text_pattern(statement)).or_default().push(observation);
         }
     }
     let sum = |calls: &Vec<&SpanObservation>| calls.iter().map(|call| call.value).sum::<f64>();

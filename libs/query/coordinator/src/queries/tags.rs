@@ -12,18 +12,25 @@ use clew_proto::query::v1::{
 };
 use clew_proto::tempopb;
 use clew_runtime::ServiceError;
+use clew_traceql::ast::{MetricsExpr, QueryBody};
+use clew_traceql::{FieldRef, Static};
 use futures::future::BoxFuture;
 
 use self::scan::TagScan;
+use crate::SeriesProgress;
 use crate::coordinator::QueryCoordinator;
 use crate::error::ReadResult;
 use crate::fanout::scope::QueryScope;
 use crate::partial::missing::{MissingSources, PartialResult};
+use crate::request::metrics::MetricsParams;
 use crate::request::{TagNamesQuery, TagValuesQuery};
 use crate::run::SnapshotRead;
 
 /// The key in `additional_metrics` that marks a list as truncated.
 const TRUNCATED_METRIC: &str = "truncated";
+
+/// Maximum number of values of a computed field in a list.
+const COMPUTED_VALUES_MAX: u32 = 1_000;
 
 /// Names by scope.
 #[derive(Debug, Default)]
@@ -139,7 +146,12 @@ impl QueryCoordinator {
     ) -> BoxFuture<'a, Result<PartialResult<TagValuesResult>, ServiceError>> {
         Box::pin(async move {
             let range = tags_query.range.unwrap_or(TimeRange::ALL);
-            let (found, mut missing) = self.run(tenants, range, tags_query).await?;
+            let (found, mut missing) = match clew_traceql::parse_field(&tags_query.tag) {
+                Ok(field) if field.is_computed() => {
+                    Box::pin(self.computed_values(tenants, tags_query, &field)).await?
+                }
+                _ => self.run(tenants, range, tags_query).await?,
+            };
             let bytes_max = self.context.config.query.tag_values_bytes_max.0;
             let merged = merge_tag_values(found, tags_query.limit, bytes_max);
             let metrics = self.tag_metrics(merged.inspected, merged.cut, &mut missing);
@@ -150,6 +162,48 @@ impl QueryCoordinator {
             let value = TagValuesResult { values, metrics };
             Ok(PartialResult { value, missing })
         })
+    }
+
+    /// No index lists the values of a computed field, but a metrics query can group by it.
+    async fn computed_values(
+        &self,
+        tenants: &[TenantId],
+        TagValuesQuery { tag, query, range, limit, .. }: &TagValuesQuery,
+        field: &FieldRef,
+    ) -> Result<(Vec<TagValuesResponse>, MissingSources), ServiceError> {
+        let spans = match clew_traceql::parse_unfinished(query).map(|query| query.body) {
+            Ok(QueryBody::Search(pipeline)) => pipeline.to_string(),
+            Ok(QueryBody::Metrics(MetricsExpr::Query(query))) => query.pipeline.to_string(),
+            _ => "{}".to_owned(),
+        };
+        let count = if *limit == 0 {
+            COMPUTED_VALUES_MAX
+        } else {
+            COMPUTED_VALUES_MAX.min(limit.saturating_add(2))
+        };
+        let query =
+            format!("{spans} | count_over_time() by ({field}) | topk({count}) with(sample=true)");
+        let (start, end) = range.map(|range| (range.start.0, range.end.0)).unzip();
+        let (query, instant) = (query.as_str().into(), true);
+        let request = MetricsParams { query, start, end, instant, ..MetricsParams::default() }
+            .check(self.query_limits(), self.clock().now_unix())?;
+        let PartialResult { value, mut missing } =
+            self.metrics(tenants, &request, &SeriesProgress::default()).await?;
+        if value.series.len() >= COMPUTED_VALUES_MAX as usize {
+            let why = format!("it has only the {COMPUTED_VALUES_MAX} most frequent values");
+            missing.add("list", "the list".to_owned(), why);
+        }
+        let labels = value.series.iter().flat_map(|series| series.labels.iter());
+        let values = labels.flat_map(|(_, value)| match &value.0 {
+            Static::Array(elements) => elements.clone(),
+            // The label of the spans without a value.
+            Static::String(text) if &**text == "nil" => Vec::new(),
+            value => vec![value.clone()],
+        });
+        let request = TagValuesRequest { tag: tag.clone(), limit: *limit, ..Default::default() };
+        let found =
+            self.context.blocks.engine().tag_values_from_list(&Vec::from_iter(values), &request);
+        Ok((vec![found?], missing))
     }
 
     /// The metrics of a response, including whether it was truncated.

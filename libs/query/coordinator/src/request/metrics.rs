@@ -100,6 +100,14 @@ impl MetricsRequest {
         grid_range(self.grid)
     }
 
+    /// What users should know about a sum that it has.
+    pub fn hint(&self) -> Option<String> {
+        self.expr.queries().into_iter().find_map(|query| match &query.function {
+            MetricsFunction::SumOverTime(field) => field.double_count_hint("{} | sum_over_time"),
+            _ => None,
+        })
+    }
+
     /// Whether series and values that were computed from some of the spans still exist when all
     /// have been counted. Clients merge what they receive while a query runs, and never remove
     /// anything.

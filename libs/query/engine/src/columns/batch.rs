@@ -3,6 +3,7 @@
 use std::cell::Cell;
 
 use clew_block::{BlockError, RowSet};
+use clew_traceql::eval::EventLinkCursor;
 use clew_traceql::{
     AttributeScope, FieldCondition, FieldRef, Intrinsic, ScopedField, SpanValues, Static,
     ValuePredicate,
@@ -20,7 +21,7 @@ pub(crate) struct ColumnBatch {
 
 #[derive(Debug, PartialEq)]
 enum ColumnKey {
-    /// An intrinsic, an attribute with a scope, or `any.name`.
+    /// Any field but an attribute without a scope.
     Field(FieldRef),
     /// Unknown for a span with several events, because an index does not keep them apart.
     EventCount,
@@ -135,7 +136,7 @@ fn scoped_fields(field: &FieldRef) -> Vec<FieldRef> {
             })
             .collect(),
         FieldRef::Intrinsic { intrinsic, .. } => vec![FieldRef::intrinsic(*intrinsic)],
-        FieldRef::AnySpan(_) | FieldRef::Parent => vec![field.clone()],
+        _ => vec![field.clone()],
     }
 }
 
@@ -226,6 +227,10 @@ impl SpanValues for BatchSpan<'_> {
         self.value(
             |key| matches!(key, ColumnKey::Field(FieldRef::AnySpan(name)) if **name == *wanted),
         )
+    }
+
+    fn computed(&self, wanted: &FieldRef, _: EventLinkCursor) -> Option<Static> {
+        self.value(|key| matches!(key, ColumnKey::Field(field) if field == wanted))
     }
 
     fn visit_attributes(&self, _: AttributeScope, _: usize, _: &mut dyn FnMut(&str, Static)) {

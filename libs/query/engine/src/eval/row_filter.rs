@@ -171,7 +171,7 @@ fn as_complement(expr: &FieldExpr) -> Option<FieldExpr> {
 }
 
 fn has_no_column(field: &FieldRef) -> bool {
-    matches!(field, FieldRef::Attribute { name, .. } if **name == *WILDCARD)
+    matches!(field.innermost(), FieldRef::Attribute { name, .. } if **name == *WILDCARD)
         || field.fields().iter().any(clew_traceql::ScopedField::is_link)
 }
 
@@ -232,7 +232,7 @@ fn count_field_lookups(field: &FieldRef) -> Option<usize> {
                 | Intrinsic::NestedSetParent
         )
         .then_some(1),
-        FieldRef::Attribute { .. } | FieldRef::AnySpan(_) | FieldRef::Parent => None,
+        _ => None,
     }
 }
 

@@ -1,6 +1,8 @@
 //! A trace as filters see it. Spans are parsed once, attributes are read from the bytes on demand,
 //! and properties of the whole trace are computed when first needed.
 
+mod computed;
+mod model_calls;
 mod nearest;
 mod trace_fields;
 mod value;
@@ -10,12 +12,13 @@ use std::collections::BTreeMap;
 
 use clew_model::otlp::view::{ScopeView, resource_attributes};
 use clew_model::otlp::{EventView, KeyValueView, LinkView, SpanView};
+use clew_model::semconv::genai::UsageReport;
 use clew_model::wire::WireError;
 use clew_model::{TimeInterval, Trace, TraceSummary, id};
-use clew_traceql::Phrase;
 use clew_traceql::eval::{EventLinkCursor, SpanValues};
 use clew_traceql::plan::{AttributeScope, Intrinsic};
 use clew_traceql::value::Static;
+use clew_traceql::{FieldRef, Phrase};
 
 use self::trace_fields::TraceFields;
 pub(crate) use self::value::{any_value_message, kind_from_code, status_from_code, to_static};
@@ -30,6 +33,10 @@ pub struct TraceView<'a> {
     structure: OnceCell<TraceStructure>,
     /// For an attribute, the position of the nearest span with it, for each span. Empty if none has it.
     nearest: RefCell<BTreeMap<String, Vec<usize>>>,
+    /// The same where maps count, too.
+    nearest_with_maps: RefCell<BTreeMap<String, Vec<usize>>>,
+    /// By the position of the span that stands for each.
+    model_calls: OnceCell<BTreeMap<usize, UsageReport<'a>>>,
     damage: Cell<Option<WireError>>,
 }
 
@@ -47,6 +54,8 @@ impl<'a> TraceView<'a> {
             fields: OnceCell::new(),
             structure: OnceCell::new(),
             nearest: RefCell::default(),
+            nearest_with_maps: RefCell::default(),
+            model_calls: OnceCell::new(),
             damage: Cell::new(None),
         })
     }
@@ -353,6 +362,10 @@ impl SpanValues for SpanRef<'_, '_> {
 
     fn nearest_attribute(&self, name: &str) -> Option<Static> {
         self.nearest_with(name)?.unscoped_attribute(name)
+    }
+
+    fn computed(&self, field: &FieldRef, cursor: EventLinkCursor) -> Option<Static> {
+        Some(field.apply_functions(self.argument(field.innermost(), cursor)?))
     }
 
     fn visit_attributes(

@@ -97,7 +97,9 @@ pub(super) fn group_series(
     };
     let group = |series: &RollupSeries| match filter.matches(series)? {
         true => {
-            let values = fields.iter().map(|field| label(series, field).map(LabelValue));
+            let values = fields.iter().zip(plan.by()).map(|(field, by)| {
+                Some(LabelValue(by.field.apply_functions(label(series, field)?)))
+            });
             let RollupSeries::Operation { detail, .. } = series else { return None };
             values.collect::<Option<Vec<_>>>().zip(detail.dimensions.weight()).map(Some)
         }

@@ -34,12 +34,12 @@ pub(super) struct MetricsField {
 
 impl MetricsField {
     fn is_column(&self) -> bool {
-        match &self.field {
+        match self.field.innermost() {
             FieldRef::Attribute { scope, .. } => *scope == Some(AttributeScope::Resource),
             FieldRef::Intrinsic { intrinsic, .. } => {
                 matches!(intrinsic, Intrinsic::Duration | Intrinsic::Kind | Intrinsic::Status)
             }
-            FieldRef::AnySpan(_) | FieldRef::Parent => false,
+            _ => false,
         }
     }
 
@@ -353,7 +353,7 @@ impl MetricsPlan {
         };
         matches!(field, FieldRef::Intrinsic { intrinsic: Intrinsic::Duration, .. })
             && matches!(
-                *self.query().by,
+                *Vec::from_iter(self.query().by.iter().map(FieldRef::innermost)),
                 [] | [FieldRef::Attribute { scope: Some(AttributeScope::Resource), .. }]
             )
     }
@@ -362,7 +362,7 @@ impl MetricsPlan {
         self.weight_source().attribute().is_some()
             || self.by().iter().chain(self.value_field()).any(|of| {
                 matches!(
-                    of.field,
+                    of.field.innermost(),
                     FieldRef::Attribute { scope: None | Some(AttributeScope::Resource), .. }
                         | FieldRef::AnySpan(_)
                 )

@@ -48,6 +48,9 @@ pub(super) fn select_rollup(
     };
     // Durations are only known by their buckets.
     let is_label = |field: &FieldRef| {
+        // Rollups have no maps, which `json` could read.
+        let stored = field.innermost();
+        let field = if *field == stored.clone().pattern() { stored } else { field };
         options.has_field(field) && field.fields().len() == 1 && !is_span_duration(field)
     };
     if !filter.is_supported(options) || filter.uses_duration() || !query.by.iter().all(is_label) {

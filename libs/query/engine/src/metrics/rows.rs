@@ -162,7 +162,7 @@ pub(crate) fn aggregate_source(
 /// Requests the postings that the next pass will need, so that they are read together.
 fn prefetch_postings(index: &impl RowIndex, plan: &MetricsPlan) -> Result<(), BlockError> {
     for of in plan.by().iter().chain(plan.value_field()) {
-        let field = match &of.field {
+        let field = match of.field.innermost() {
             FieldRef::Attribute { scope: None | Some(AttributeScope::Span), name, .. }
             | FieldRef::AnySpan(name) => ScopedField::Attribute(AttributeScope::Span, name.clone()),
             FieldRef::Attribute { scope: Some(AttributeScope::Event), name, .. } => {

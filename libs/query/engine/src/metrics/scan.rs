@@ -53,14 +53,16 @@ impl<'a> NarrowColumnScan<'a> {
         {
             return None;
         }
-        let by: Vec<&FieldRef> = plan.by().iter().map(|by| &by.field).collect();
+        let by: Vec<&FieldRef> = plan.by().iter().map(|by| by.field.innermost()).collect();
         let (groups, numbers) = match &*by {
             [] => (vec![Vec::new()], Vec::new()),
             [
                 FieldRef::Attribute { parent: false, scope: Some(AttributeScope::Resource), name },
             ] => {
                 let (values, numbers) = rows.resource_values(name);
-                (values.into_iter().map(|value| vec![value]).collect(), numbers)
+                let group =
+                    |of: LabelValue| vec![LabelValue(plan.by()[0].field.apply_functions(of.0))];
+                (values.into_iter().map(group).collect(), numbers)
             }
             _ => return None,
         };

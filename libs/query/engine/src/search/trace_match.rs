@@ -202,7 +202,7 @@ pub(crate) fn shown_span(values: &SpanRef<'_, '_>, plan: &SearchPlan) -> Span {
 pub(crate) fn as_intrinsic(field: &FieldRef) -> Option<Intrinsic> {
     match field {
         FieldRef::Intrinsic { intrinsic, .. } => Some(*intrinsic),
-        FieldRef::Attribute { .. } | FieldRef::AnySpan(_) | FieldRef::Parent => None,
+        _ => None,
     }
 }
 
@@ -215,6 +215,9 @@ fn shown_attribute(
 ) -> Option<KeyValue> {
     let value = match &shown.field {
         FieldRef::Parent => return None,
+        FieldRef::Function(_) | FieldRef::ModelCall(_) => {
+            values.shown_computed(&shown.field, cursor)
+        }
         FieldRef::AnySpan(name) => attribute(&values.nearest_with(name)?, None, name, cursor),
         FieldRef::Attribute { parent: true, scope, name } => {
             attribute(&values.parent()?, *scope, name, cursor)

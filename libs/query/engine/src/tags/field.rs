@@ -47,7 +47,8 @@ impl TagField {
     pub fn has_values(&self) -> bool {
         match &self.0 {
             FieldRef::Attribute { .. } | FieldRef::AnySpan(_) => true,
-            FieldRef::Parent => false,
+            // The root asks a metrics query for these.
+            FieldRef::Parent | FieldRef::Function(_) | FieldRef::ModelCall(_) => false,
             FieldRef::Intrinsic { intrinsic, .. } => matches!(
                 intrinsic,
                 Intrinsic::Name

@@ -135,7 +135,8 @@ fn is_trace_level(field: &FieldRef) -> bool {
         FieldRef::Intrinsic { intrinsic: Intrinsic::ChildCount, .. } => false,
         FieldRef::AnySpan(_) | FieldRef::Intrinsic { intrinsic: Intrinsic::TraceId, .. } => true,
         FieldRef::Intrinsic { intrinsic, .. } => intrinsic.is_trace_level(),
-        FieldRef::Attribute { .. } | FieldRef::Parent => false,
+        FieldRef::Function(_) => is_trace_level(field.innermost()),
+        FieldRef::Attribute { .. } | FieldRef::Parent | FieldRef::ModelCall(_) => false,
     }
 }
 

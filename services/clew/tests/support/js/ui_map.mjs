@@ -225,9 +225,11 @@ await run({
     await page.getByText('121 calls').waitFor();
     await card(page, 'Callers').getByRole('link', { name: data.caller }).waitFor();
     const statements = card(page, 'Slowest statements');
-    await statements.getByText('the 100 slowest').waitFor();
-    const slowest = statements.locator('tbody tr').first();
-    assert.match(await slowest.textContent(), /^SELECT \(column_0 \* 2\).*(79|80)\d ms$/s);
+    // The statement of 120 variants takes more time than the one that is slowest.
+    const [busiest, slowest] = [0, 1].map(at => statements.locator('tbody tr').nth(at));
+    assert.match(await busiest.textContent(), /^SELECT \* FROM "stock" WHERE id = \*.*1\.20? s$/s);
+    assert.match(await slowest.textContent(), /^SELECT \(column_\* \* \*\).*(79|80)\d ms800 ms$/s);
+    assert.equal(await statements.locator('tbody tr').count(), 2);
     await settled(page);
     await assertNoOverflow(page);
     await card(page, 'Slow examples').locator('a.item').first().click();

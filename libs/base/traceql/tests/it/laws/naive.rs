@@ -50,7 +50,7 @@ fn is_present(value: &&Static) -> bool {
 /// `None`: there is no event or link that could have the field.
 fn look_up(field: &FieldRef, view: EvalContext<'_>) -> Option<Static> {
     let value = match field {
-        FieldRef::Parent => return None,
+        FieldRef::Parent | FieldRef::Function(_) | FieldRef::ModelCall(_) => return None,
         FieldRef::AnySpan(name) => return look_up(&FieldRef::attribute(None, name), view),
         FieldRef::Attribute { parent: true, scope, name } => {
             let (span, resource) =

@@ -1,7 +1,5 @@
 //! Converts OTLP values to those of TraceQL, and to messages of the search API.
 
-use std::sync::Arc;
-
 use clew_model::otlp::AnyValueView;
 use clew_model::otlp::view::{array_elements, kind, list_entries, status};
 use clew_model::wire::WireError;
@@ -22,26 +20,13 @@ pub(crate) fn to_static(value: &AnyValueView<'_>) -> Result<Option<Static>, Wire
         AnyValueView::Array(raw) => {
             let mut elements = Vec::new();
             for element in array_elements(raw) {
-                elements.extend(to_scalar(&element?));
+                elements.extend(Static::from_scalar(&element?));
             }
             Some(Static::Array(elements))
         }
         AnyValueView::KeyValueList(_) | AnyValueView::Bytes(_) => Some(Static::Array(Vec::new())),
-        scalar => to_scalar(scalar),
+        scalar => Static::from_scalar(scalar),
     })
-}
-
-fn to_scalar(value: &AnyValueView<'_>) -> Option<Static> {
-    match value {
-        AnyValueView::String(text) => Some(Static::String(Arc::from(*text))),
-        AnyValueView::Bool(truth) => Some(Static::Bool(*truth)),
-        AnyValueView::Int(number) => Some(Static::Int(*number)),
-        AnyValueView::Double(number) => Some(Static::Float(*number)),
-        AnyValueView::Empty
-        | AnyValueView::Array(_)
-        | AnyValueView::KeyValueList(_)
-        | AnyValueView::Bytes(_) => None,
-    }
 }
 
 /// Unknown codes count as unset.

@@ -189,7 +189,7 @@ impl ShownFieldValues {
                 unknown.union_with(&set.intersection(&with_key.rows));
                 return Ok(ShownFieldValues::Attributes(ValueColumn::new(rows.len())));
             }
-            FieldRef::Attribute { .. } => {
+            FieldRef::Attribute { .. } | FieldRef::Function(_) | FieldRef::ModelCall(_) => {
                 unknown.union_with(set);
                 return Ok(ShownFieldValues::Nothing);
             }

@@ -11,14 +11,14 @@ impl PipelineCompiler {
     /// The conditions on the trace come first, and then one filter with those on the span.
     pub(super) fn across_spans(&mut self, filter: &FieldExpr) -> SpansetPlan {
         let (mut plans, mut on_span) = (Vec::new(), Vec::new());
-        let mut bounds: BTreeMap<&str, Vec<FieldExpr>> = BTreeMap::new();
+        let mut bounds: BTreeMap<String, Vec<FieldExpr>> = BTreeMap::new();
         for term in filter.conjuncts() {
             match as_comparison(term) {
                 // Both ends of a range have to hold for the same value.
-                Some((name, op, value)) if op.is_ordering() => {
-                    bounds.entry(name).or_default().push(compare(name, op, value));
+                Some((field, op, value)) if op.is_ordering() => {
+                    bounds.entry(field.to_string()).or_default().push(compare(&field, op, value));
                 }
-                Some((name, op, value)) => plans.push(self.equality(name, op, value)),
+                Some((field, op, value)) => plans.push(self.equality(&field, op, value)),
                 None => match self.trace_condition(term) {
                     Some(plan) => plans.push(plan),
                     None => on_span.push(term.clone()),
@@ -31,8 +31,8 @@ impl PipelineCompiler {
     }
 
     /// As with arrays, a trace differs from a value only if none of its spans has that value.
-    fn equality(&mut self, name: &str, op: CompareOp, value: &Static) -> SpansetPlan {
-        let [equal, unequal] = [CompareOp::Eq, CompareOp::Ne].map(|op| compare(name, op, value));
+    fn equality(&mut self, field: &FieldRef, op: CompareOp, value: &Static) -> SpansetPlan {
+        let [equal, unequal] = [CompareOp::Eq, CompareOp::Ne].map(|op| compare(field, op, value));
         match (op, value.is_nil()) {
             (CompareOp::Eq, false) => self.any_span(&equal),
             (CompareOp::Eq, true) => self.no_span(&unequal),
@@ -46,16 +46,16 @@ impl PipelineCompiler {
         match term {
             _ if !term.reads_any_span() => None,
             FieldExpr::Or(terms) => self.any_of(terms),
-            FieldExpr::Field(_) => Some(self.any_span(&unscoped(any_span_name(term)?))),
-            FieldExpr::Not(inner) => Some(match any_span_name(inner) {
-                Some(name) => self.any_span(&FieldExpr::Not(unscoped(name))),
+            FieldExpr::Field(_) => Some(self.any_span(&FieldExpr::Field(on_own_span(term)?))),
+            FieldExpr::Not(inner) => Some(match on_own_span(inner) {
+                Some(field) => self.any_span(&FieldExpr::Not(Box::new(FieldExpr::Field(field)))),
                 None => SpansetPlan::Except(Box::new(self.across_spans(inner))),
             }),
             FieldExpr::Match { negated, value, pattern } => {
-                let name = any_span_name(value)?;
+                let field = on_own_span(value)?;
                 let test = |negated| FieldExpr::Match {
                     negated,
-                    value: unscoped(name),
+                    value: Box::new(FieldExpr::Field(field.clone())),
                     pattern: pattern.clone(),
                 };
                 let passes = self.any_span(&test(*negated));
@@ -87,27 +87,23 @@ fn all_of(plans: impl IntoIterator<Item = SpansetPlan>) -> SpansetPlan {
     SpansetPlan::Pipeline(plans.into_iter().map(CompiledStage::Spansets).collect())
 }
 
-fn any_span_name(expr: &FieldExpr) -> Option<&str> {
-    match expr {
-        FieldExpr::Field(FieldRef::AnySpan(name)) => Some(name),
-        _ => None,
-    }
+/// `.name` for `any.name`, within the same functions.
+fn on_own_span(expr: &FieldExpr) -> Option<FieldRef> {
+    let FieldExpr::Field(field) = expr else { return None };
+    let FieldRef::AnySpan(name) = field.innermost() else { return None };
+    Some(field.with_innermost(FieldRef::attribute(None, name)))
 }
 
 /// The parts of `any.name op constant`, whose sides may be swapped.
-fn as_comparison(term: &FieldExpr) -> Option<(&str, CompareOp, &Static)> {
+fn as_comparison(term: &FieldExpr) -> Option<(FieldRef, CompareOp, &Static)> {
     let FieldExpr::Compare { op, left, right } = term else { return None };
     match (&**left, &**right) {
-        (field, FieldExpr::Literal(value)) => Some((any_span_name(field)?, *op, value)),
-        (FieldExpr::Literal(value), field) => Some((any_span_name(field)?, op.flipped(), value)),
+        (field, FieldExpr::Literal(value)) => Some((on_own_span(field)?, *op, value)),
+        (FieldExpr::Literal(value), field) => Some((on_own_span(field)?, op.flipped(), value)),
         _ => None,
     }
 }
 
-fn unscoped(name: &str) -> Box<FieldExpr> {
-    Box::new(FieldExpr::Field(FieldRef::attribute(None, name)))
-}
-
-fn compare(name: &str, op: CompareOp, value: &Static) -> FieldExpr {
-    FieldExpr::compare(FieldRef::attribute(None, name), op, value.clone())
+fn compare(field: &FieldRef, op: CompareOp, value: &Static) -> FieldExpr {
+    FieldExpr::compare(field.clone(), op, value.clone())
 }
