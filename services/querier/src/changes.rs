@@ -181,6 +181,7 @@ fn compared_release(
         verdict_text: comparison.verdict.text().to_owned(),
         operations: operations.iter().take(RELEASE_OPERATIONS_MAX).map(operation).collect(),
         operations_total: operations.len(),
+        llm_usage: comparison.usage,
     }
 }
 

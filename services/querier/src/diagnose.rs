@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clew_analysis::TenantReader;
+use clew_analysis::changes::find_token_causes;
 use clew_analysis::diagnose::{
     BadRequestSample, DiagnoseRequest, DiagnosisQuery, PreliminaryDiagnosis, begin_diagnosis,
     finish_diagnosis,
@@ -12,6 +13,7 @@ use clew_api::diagnose::{DEFAULT_QUANTILE, DiagnoseQuery, DiagnoseResponse, Symp
 use clew_api::params::ParamError;
 use clew_api::{PartialNotice, parse_variant};
 use clew_coordinator::{PartialResult, QueryConfig};
+use clew_diagnose::Cause;
 use clew_diagnose::encode::build_response;
 use clew_model::{TenantId, UnixNanos};
 use clew_slo::Slo;
@@ -52,8 +54,18 @@ impl QueryHandler for DiagnoseQuery {
         let PartialResult { value, missing } = match slo {
             None => {
                 let began = api.deps.clock.monotonic();
-                let PartialResult { value, missing } = begin_shared(api, tenants, &request).await?;
-                Box::pin(finish_diagnosis(reader, &value, missing, began, is_quick)).await?
+                let of_requests = Box::pin(async {
+                    let PartialResult { value, missing } =
+                        begin_shared(api, tenants, &request).await?;
+                    Ok::<_, ApiError>(
+                        finish_diagnosis(reader, &value, missing, began, is_quick).await?,
+                    )
+                });
+                let (diagnosis, of_tokens) =
+                    futures::join!(of_requests, Box::pin(token_causes(api, reader, &request)));
+                let mut diagnosis = diagnosis?;
+                diagnosis.value.causes.extend(of_tokens);
+                diagnosis
             }
             Some(name) => {
                 let slo = find_slo(api, tenants, &name, request.query.service.as_deref()).await?;
@@ -71,6 +83,22 @@ impl QueryHandler for DiagnoseQuery {
         markers::add_to_diagnosis(api, tenants, &scope, &mut response).await;
         Ok(PartialResult { value: response, missing })
     }
+}
+
+/// These harm no user, so a diagnosis neither waits long for them, nor fails without them.
+async fn token_causes(
+    api: &QuerierState,
+    reader: TenantReader<'_>,
+    request: &DiagnoseRequest,
+) -> Vec<Cause> {
+    if request.filter.is_some() || request.query.about.is_some() {
+        return Vec::new();
+    }
+    let found = api
+        .deps
+        .clock
+        .timeout(api.coordinator.query_timeout() / 3, find_token_causes(reader, &request.query));
+    found.await.and_then(Result::ok).map(|found| found.value).unwrap_or_default()
 }
 
 /// Quick and full diagnoses share their first two rounds.
@@ -149,6 +177,7 @@ fn resolve(
 
 fn parse_symptom(name: &str, text: &str) -> Result<Symptom, ParamError> {
     parse_variant(text)
+        .filter(|symptom| *symptom != Symptom::Tokens)
         .ok_or_else(|| ParamError::invalid(name, text, "use latency, errors or traffic"))
 }
 

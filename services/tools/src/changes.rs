@@ -162,6 +162,15 @@ fn format_release(compared: &ComparedRelease, link: &dyn Fn(&Release) -> String)
     if let more @ 1.. = compared.operations_total.saturating_sub(rows.len()) {
         out += &format!("  and {more} more\n");
     }
+    for (name, of) in
+        compared.llm_usage.iter().flat_map(|both| [("old", both.old), ("new", both.new)])
+    {
+        out += &format!(
+            "  {name}: {:.0} tokens per request, in {}\n",
+            of.tokens_per_request(),
+            of.usage
+        );
+    }
     format!("{out}  {}\n", link(release))
 }
 

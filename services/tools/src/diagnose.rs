@@ -145,6 +145,7 @@ fn kind_label(cause: &CauseReport) -> &'static str {
         CauseKind::OwnTime => "slow itself",
         CauseKind::Call => "slow to reach",
         CauseKind::MoreCalls => "called more often",
+        CauseKind::MoreTokens => "more tokens",
         CauseKind::Mix => "more expensive requests",
         CauseKind::Error => "fails",
         CauseKind::Queue => "messages wait",
@@ -210,7 +211,7 @@ fn format_share(cause: &CauseReport) -> Option<String> {
     let share = cause.exclusive_share.unwrap_or(cause.share);
     let whole = match (cause.kind, cause.about) {
         // Requests do not wait for queues.
-        (CauseKind::Queue, _) => return None,
+        (CauseKind::Queue | CauseKind::MoreTokens, _) => return None,
         (CauseKind::Error, _) if cause.rejected == Some(true) => "new failures and rejections",
         (CauseKind::Error, _) => "new failures",
         (_, Some(Symptom::Traffic)) => "missing requests",

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::figure::LinkedCount;
+use crate::llm_usage::VersionUsage;
 use crate::{ApiQuery, ComparisonQuery, PartialNotice, ScopeLabels, ScopeQuery};
 
 /// List releases, and what appeared or vanished
@@ -110,6 +111,17 @@ pub struct ComparedRelease {
     #[cfg_attr(test, schemars(length(max = 50)))]
     pub operations: Vec<ComparedOperation>,
     pub operations_total: usize,
+    /// Only if the new version calls language models.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, ts(optional))]
+    pub llm_usage: Option<ComparedUsage>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS))]
+pub struct ComparedUsage {
+    pub old: VersionUsage,
+    pub new: VersionUsage,
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -131,6 +143,7 @@ pub struct ComparedOperation {
 pub enum ReleaseVerdict {
     MoreErrors,
     Slower,
+    MoreTokens,
     FewerErrors,
     Faster,
     Same,
@@ -138,11 +151,16 @@ pub enum ReleaseVerdict {
 }
 
 impl ReleaseVerdict {
+    pub const fn is_worse(self) -> bool {
+        matches!(self, Self::MoreErrors | Self::Slower | Self::MoreTokens)
+    }
+
     /// The words for it, on pages and on the command line.
     pub const fn text(self) -> &'static str {
         match self {
             ReleaseVerdict::MoreErrors => "more errors",
             ReleaseVerdict::Slower => "slower",
+            ReleaseVerdict::MoreTokens => "far more tokens",
             ReleaseVerdict::FewerErrors => "fewer errors",
             ReleaseVerdict::Faster => "faster",
             ReleaseVerdict::Same => "no clear difference",
@@ -234,7 +252,7 @@ pub struct ReleaseCheck {
 #[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS))]
 #[serde(rename_all = "snake_case")]
 pub enum ReleaseCheckResult {
-    /// It has more errors, or is slower.
+    /// It has more errors, is slower, or uses far more tokens.
     Failed,
     /// There are too few requests, or some could not be read.
     Unknown,

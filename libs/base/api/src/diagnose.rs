@@ -124,6 +124,8 @@ pub enum Symptom {
     Errors,
     /// Requests no longer arrive.
     Traffic,
+    /// Requests use more tokens of language models. Only a cause has this symptom.
+    Tokens,
 }
 
 /// How requests changed. It has the pair of `from_` and `to_` that fits `about`, with null for a
@@ -321,6 +323,8 @@ pub enum CauseKind {
     Wait,
     /// The service or one of its endpoints gets fewer requests, or has vanished.
     Traffic,
+    /// A release uses far more tokens of language models for each request.
+    MoreTokens,
 }
 
 impl CauseKind {
@@ -328,6 +332,7 @@ impl CauseKind {
         match self {
             CauseKind::Error => Symptom::Errors,
             CauseKind::Traffic => Symptom::Traffic,
+            CauseKind::MoreTokens => Symptom::Tokens,
             _ => Symptom::Latency,
         }
     }
@@ -406,6 +411,8 @@ pub enum CauseUnit {
     Rate,
     /// Requests per minute.
     PerMinute,
+    /// Tokens per request.
+    Tokens,
 }
 
 /// A figure over time.

@@ -2,6 +2,7 @@
 
 mod gate;
 mod span_versions;
+mod tokens;
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -11,7 +12,7 @@ use clew_diagnose::Cause;
 use clew_diagnose::changes::{
     ChangeTimeline, Dependency, OperationChanges, PresenceChange, ReleaseComparison,
     ReleaseVerdict, ServiceOperation, ServiceRelease, ServiceTraffic, VersionTable,
-    continue_canary, find_releases, find_undated_versions, operation_stats,
+    continue_canary, find_releases, find_undated_versions, has_more_tokens, operation_stats,
 };
 use clew_model::semconv::SERVICE_VERSION;
 use clew_model::time::{DAY_MINUTES, HOUR_MINUTES};
@@ -21,10 +22,11 @@ use clew_rollup::{
 };
 use clew_runtime::ServiceError;
 use clew_runtime::memory_budget::{self, MemoryReservation};
-use clew_traceql::conditions::{all_of, equals};
+use clew_traceql::conditions::{all_of, equals, lacks};
 
 pub use self::gate::{ReleaseGate, ReleaseGateReport, check_release};
 use self::span_versions::{SpanVersionReader, request_filter};
+pub use self::tokens::find_token_causes;
 use crate::reader::TenantReader;
 use crate::requests::select_counts;
 use crate::services::suggest;
@@ -423,12 +425,15 @@ impl<'a> ChangeReader<'a> {
         Ok(found.into_iter().filter_map(continued).collect())
     }
 
-    /// The TraceQL filter for the requests that the new version served.
-    fn new_requests(&self, release: &ServiceRelease) -> Option<String> {
+    /// The TraceQL filter for the requests that a version of the released service served.
+    fn requests(&self, release: &ServiceRelease, version: &str) -> Option<String> {
         if !release.is_in_rollups {
-            return self.spans.version_filter(release, &release.version);
+            return self.spans.version_filter(release, version);
         }
-        let version = equals(&release.attribute.field(), &release.version);
+        let version = match version {
+            "" => lacks(&[release.attribute.field()]),
+            version => equals(&release.attribute.field(), version),
+        };
         let scope = release.service.scope().condition();
         Some(all_of([request_filter(release), version].into_iter().chain(scope)))
     }
@@ -461,8 +466,24 @@ impl<'a> ChangeReader<'a> {
         }
         // A canary that is older than the baseline is only compared from there on.
         let first = self.timeline.baseline.start.min(self.timeline.window.start);
+        let has_calls =
+            !compared.is_empty() && Box::pin(self.has_model_calls()).await.unwrap_or(false);
         for (release, comparison) in &mut compared {
-            if let Some(requests) = self.new_requests(release) {
+            if has_calls {
+                comparison.usage =
+                    Box::pin(self.compare_usage(release)).await.unwrap_or_else(|error| {
+                        self.missing.add(
+                            "cut",
+                            format!("the tokens of {}", release.service.name),
+                            error.message,
+                        );
+                        None
+                    });
+            }
+            if comparison.usage.as_ref().is_some_and(has_more_tokens) {
+                comparison.verdict = comparison.verdict.min(ReleaseVerdict::MoreTokens);
+            }
+            if let Some(requests) = self.requests(release, &release.version) {
                 let minutes = release.minutes.start.max(first)..release.minutes.end;
                 comparison.link_requests(&requests, &minutes);
             }

@@ -7,6 +7,7 @@ pub mod changes;
 pub mod diagnose;
 pub mod error_groups;
 mod expiry;
+pub mod llm_usage;
 mod minutes;
 pub mod operation_tree;
 pub mod owners;

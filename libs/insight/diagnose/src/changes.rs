@@ -9,6 +9,7 @@ mod comparison;
 mod presence;
 mod releases;
 mod timeline;
+mod tokens;
 mod topology;
 mod versions;
 
@@ -22,6 +23,7 @@ pub use releases::{
     name_releases,
 };
 pub use timeline::{ChangeTimeline, StepCounts};
+pub use tokens::has_more_tokens;
 pub use topology::{Dependency, OperationChanges, ServiceOperation, ServiceTraffic};
 pub use versions::{VersionTable, VersionTraffic, is_entry_kind};
 

@@ -30,7 +30,7 @@ fn rounded_share(share: f64, digits: i32) -> f64 {
 
 fn rounded_in(unit: CauseUnit, number: f64) -> f64 {
     match unit {
-        CauseUnit::PerMinute => rounded(number, 1),
+        CauseUnit::PerMinute | CauseUnit::Tokens => rounded(number, 1),
         CauseUnit::Ms | CauseUnit::Calls => rounded(number, 2),
         CauseUnit::Share | CauseUnit::Rate => rounded_share(number, 4),
     }
@@ -46,6 +46,7 @@ pub fn build_response(diagnosis: &Diagnosis, partial: PartialNotice) -> Diagnose
         Symptom::Latency => CauseUnit::Ms,
         Symptom::Errors => CauseUnit::Rate,
         Symptom::Traffic => CauseUnit::PerMinute,
+        Symptom::Tokens => CauseUnit::Tokens,
     };
     let value = |unit, value: Option<f64>| {
         (unit == changed_unit).then(|| value.map(|value| rounded_in(unit, value)))
@@ -93,7 +94,9 @@ pub fn build_response(diagnosis: &Diagnosis, partial: PartialNotice) -> Diagnose
 pub fn cause_report(cause: &Cause) -> CauseReport {
     let (found, (before, now)) = (&cause.found, cause.each);
     let value = |unit, value| (unit == cause.unit).then(|| rounded_in(unit, value));
-    let added_ms = |ms| (cause.kind != CauseKind::Error).then(|| rounded(ms, 2));
+    let added_ms = |ms| {
+        (!matches!(cause.kind, CauseKind::Error | CauseKind::MoreTokens)).then(|| rounded(ms, 2))
+    };
     let has_failures = cause.kind == CauseKind::Error || found.retried;
     let ids = |ids: &[TraceId]| ids.iter().map(|id| id.to_short_hex()).collect();
     CauseReport {

@@ -29,7 +29,9 @@ impl UserHarm {
     pub const fn new(symptom: Symptom, amount: f64) -> UserHarm {
         match symptom {
             Symptom::Errors => UserHarm { failures: amount, delays: 0.0 },
-            Symptom::Latency | Symptom::Traffic => UserHarm { failures: 0.0, delays: amount },
+            Symptom::Latency | Symptom::Traffic | Symptom::Tokens => {
+                UserHarm { failures: 0.0, delays: amount }
+            }
         }
     }
 
@@ -37,7 +39,7 @@ impl UserHarm {
     pub const fn of(self, symptom: Symptom) -> f64 {
         match symptom {
             Symptom::Errors => self.failures,
-            Symptom::Latency | Symptom::Traffic => self.delays,
+            Symptom::Latency | Symptom::Traffic | Symptom::Tokens => self.delays,
         }
     }
 

@@ -94,6 +94,7 @@ impl Incident {
     pub(crate) fn includes(&self, cause: &Cause, all: &[Cause], is_widespread: bool) -> bool {
         *self.environment == *cause.environment
             && !self.is_silence()
+            && !self.is_about_tokens()
             && !self.is_accepted()
             && self.onset < cause.minutes.end
             && self.end.is_none_or(|end| cause.minutes.start < end + FLAP_MINUTES)

@@ -32,7 +32,7 @@ const DELAY_LIMITS: BudgetLimits = BudgetLimits { tolerated: 0.05, size: 0.6 };
 const fn limits_of(symptom: Symptom) -> BudgetLimits {
     match symptom {
         Symptom::Errors => FAILURE_LIMITS,
-        Symptom::Latency | Symptom::Traffic => DELAY_LIMITS,
+        Symptom::Latency | Symptom::Traffic | Symptom::Tokens => DELAY_LIMITS,
     }
 }
 

@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use async_trait::async_trait;
-use clew_diagnose::{Diagnosis, DiagnosisQuery, LagHistory, QueueEdge, SegmentRollup};
+use clew_diagnose::{Cause, Diagnosis, DiagnosisQuery, LagHistory, QueueEdge, SegmentRollup};
 use clew_model::UnixNanos;
 use clew_rollup::{Minute, Rollup, RollupSelection, ServiceSet};
 
@@ -42,6 +42,9 @@ pub trait WatchSource: Sync {
 
     /// A full diagnosis with evidence, and whether it is partial.
     async fn diagnose(&self, query: DiagnosisQuery) -> Result<(Diagnosis, bool), Self::Error>;
+
+    /// The releases that use far more tokens of language models. `None` if that is unknown at the moment.
+    async fn token_causes(&self, query: DiagnosisQuery) -> Option<Vec<Cause>>;
 
     /// Runs CPU-heavy work.
     async fn compute<T, F>(&self, work: F) -> Result<T, Self::Error>

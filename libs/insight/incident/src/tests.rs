@@ -180,6 +180,23 @@ fn a_fault_opens_after_two_minutes_and_ends_five_after_it_is_over() {
 }
 
 #[test]
+fn more_tokens_are_a_ticket_of_their_own_until_the_version_is_gone() {
+    let faults = [(0..1, FaultEffect::MoreTokens, 5..50), (0..1, Failing(0.8), 10..15)];
+    let mut watched = WatchedSystem::new(2, &faults);
+    assert_eq!(watched.run_until(40).fail_over().summary(), ["service-0 5..", "service-0 10..15"]);
+    assert_eq!(watched.run_until(90).summary(), ["service-0 5..50", "service-0 10..15"]);
+    assert_eq!(watched.events(), [(Opened, 6), (Ended, 56)]);
+    assert_eq!(watched.page_minutes(), [12]);
+}
+
+#[test]
+fn more_tokens_are_accepted_after_a_day_and_not_reported_again() {
+    let mut watched = WatchedSystem::new(1, &[(0..1, FaultEffect::MoreTokens, 5..2 * DAY)]);
+    assert_eq!(watched.run_until(DAY + 60).incidents().len(), 1);
+    assert_eq!(watched.events(), [(Opened, 6), (Accepted, u64::from(DAY) + 6)]);
+}
+
+#[test]
 fn a_fault_opens_although_no_diagnosis_can_read_its_baseline() {
     for effect in [SLOW, Failing(0.8), Gone] {
         let mut watched = WatchedSystem::new(4, &[(1..2, effect, 5..15)]);

@@ -8,6 +8,7 @@ mod opening;
 mod routines;
 mod screening;
 mod silence;
+mod tokens;
 mod tracking;
 mod traffic;
 
@@ -95,6 +96,7 @@ pub struct TenantWatcher {
     live: LiveTraffic,
     /// When the tenant was last compared with earlier days.
     compared_at: Minute,
+    tokens_compared_at: Minute,
     judged_until: Minute,
 }
 
@@ -161,6 +163,9 @@ impl TenantWatcher {
                 step.look_for_silence(minutes.clone()).await?;
             }
             Box::pin(step.look_for_faults()).await?;
+            if is_live {
+                Box::pin(step.watch_tokens()).await;
+            }
         }
         self.judged_until = minutes.end;
         let mut open = BTreeSet::new();

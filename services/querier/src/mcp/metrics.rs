@@ -43,9 +43,9 @@ pub(super) async fn query_metrics(call: &ToolCall) -> Result<ToolReport, ApiErro
         let PartialResult { value, missing } =
             responses::query_metrics(api, tenants, &request, ResponseFields::All, &progress)
                 .await?;
-        Ok(PartialResult { value: (value, request.grid), missing })
+        Ok(PartialResult { value: (value, request.grid, request.hint()), missing })
     };
-    let ((found, grid), incomplete) = call.run(route, query).await.map_err(add_example)?;
+    let ((found, grid, hint), incomplete) = call.run(route, query).await.map_err(add_example)?;
 
     // As in the routes, only an instant query shows infinity.
     let is_shown = |value: &f64| value.is_finite() || (step.is_none() && !value.is_nan());
@@ -79,6 +79,7 @@ pub(super) async fn query_metrics(call: &ToolCall) -> Result<ToolReport, ApiErro
     Ok(ToolReport::new(fields, call.link("search", Some(window), &filters))
         .with_list(list.with_advice("Or narrow the filter."))
         .with_notes(incomplete)
+        .with_notes(hint)
         .with_notes([
             "Durations are in seconds. Fractions are rounded, and quantiles accurate to \
             1 %. Spans of sampled traces count with their weight, which is an estimate.",

@@ -276,6 +276,17 @@ pub(super) static TOOLS: &[ToolDefinition] = &[
         run: |call| super::usage::report_usage(call).boxed(),
     },
     ToolDefinition {
+        name: "llm_usage",
+        description: "Tokens and cost of calls to language models, each counted once.",
+        parameters: &[
+            SERVICE,
+            optional("trace_id", Text, "Only this trace."),
+            optional("by", Text, "Such as version,customer.id. Default: model."),
+        ],
+        shared: TIME_RANGE,
+        run: |call| super::usage::report_llm_usage(call).boxed(),
+    },
+    ToolDefinition {
         name: "documents",
         description: "What does the team watch? Lists its alert rules with their alerts, the \
             queries of its boards, its markers of deploys and flags, or its SLOs.",

@@ -1,5 +1,6 @@
-//! The tool `usage`.
+//! The tools `usage` and `llm_usage`.
 
+use clew_api::llm_usage::{LlmUsageGroup, LlmUsageQuery};
 use clew_api::usage::UsageQuery;
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -44,6 +45,30 @@ pub(super) async fn report_usage(call: &ToolCall) -> Result<ToolReport, ApiError
         .with_notes([stored])
         .with_notes(background)
         .with_notes(["`keep` rules go into compactor.sampling.rules, others into distributor.redaction.rules."]))
+}
+
+pub(super) async fn report_llm_usage(call: &ToolCall) -> Result<ToolReport, ApiError> {
+    let (window, text) =
+        (call.arguments.window()?, |name| call.arguments.text(name).map(str::to_owned));
+    let query = LlmUsageQuery {
+        range: if text("trace_id").is_some() { Default::default() } else { window.range() },
+        scope: call.arguments.scope(),
+        service: call.arguments.service(),
+        trace_id: text("trace_id"),
+        q: None,
+        by: text("by"),
+    };
+    let (found, note) = call.query(query).await?;
+    let list =
+        ReportList::page("groups", &found.groups, call.arguments.offset(), |of: &LlmUsageGroup| {
+            json!(of)
+        });
+    Ok(ToolReport::new(
+        json!({"by": found.by, "total": found.total}),
+        call.link("search", Some(window), &[("q", found.query)]),
+    )
+    .with_list(list.with_total(Some(found.groups_total)))
+    .with_notes(note))
 }
 
 fn row<T: Serialize>(item: &T) -> Value {

@@ -21,7 +21,7 @@ use clew_proto::tempopb;
 use clew_runtime::ServiceError;
 use clew_runtime::memory_budget::MemoryReservation;
 use clew_traceql::series::{Exemplar, LabelValue, SeriesLabels, StepSeries};
-use clew_traceql::{FieldRef, Intrinsic, SpanKind, SpanStatus};
+use clew_traceql::{FieldRef, Intrinsic, Query, SpanKind, SpanStatus};
 use http::StatusCode;
 use prost::Message;
 
@@ -111,6 +111,8 @@ pub(crate) async fn run_search(
         if let Some(metrics) = &mut response.metrics {
             metrics.total_jobs = metrics.completed_jobs.saturating_add(1);
         }
+    } else if let Some(hint) = request.query.tree().ok().and_then(Query::double_count_hint) {
+        response.message = hint;
     }
     Ok(result)
 }
@@ -132,11 +134,12 @@ impl<T: Message> MetricsResult<T> {
     /// `to_message` gets the series, what was read, and the status with its text.
     async fn new(
         PartialResult { value, missing }: PartialResult<MetricsOutput>,
+        request: &MetricsRequest,
         to_message: impl FnOnce(Vec<StepSeries>, tempopb::SearchMetrics, (i32, String)) -> T,
     ) -> QueryOutcome<Self> {
         let MetricsOutput { series, is_estimate, explanation, mut reservation, .. } = value;
         let metrics = search_metrics(value.inspected, value.extent);
-        let response = to_message(series, metrics, partial_status(&missing));
+        let response = to_message(series, metrics, partial_status(&missing, request));
         let bytes = MESSAGE_GROWTH * response.encoded_len() as u64;
         reservation.set(bytes).await.map_err(ServiceError::from)?;
         let value = MetricsResult { response, is_estimate, explanation, reservation };
@@ -153,7 +156,7 @@ pub(crate) async fn run_metrics_range(
     progress: &SeriesProgress,
 ) -> QueryOutcome<MetricsResult<tempopb::QueryRangeResponse>> {
     let found = query_metrics(api, tenants, request, fields, progress).await?;
-    let result = MetricsResult::new(found, |series, metrics, (status, message)| {
+    let result = MetricsResult::new(found, request, |series, metrics, (status, message)| {
         let series = all_time_series(series, request);
         tempopb::QueryRangeResponse { series, metrics: Some(metrics), status, message }
     });
@@ -169,7 +172,7 @@ pub(crate) async fn run_metrics_instant(
     progress: &SeriesProgress,
 ) -> QueryOutcome<MetricsResult<tempopb::QueryInstantResponse>> {
     let found = query_metrics(api, tenants, request, fields, progress).await?;
-    let result = MetricsResult::new(found, |series, metrics, (status, message)| {
+    let result = MetricsResult::new(found, request, |series, metrics, (status, message)| {
         let series = series.into_iter().map(instant_series).collect();
         tempopb::QueryInstantResponse { series, metrics: Some(metrics), status, message }
     });
@@ -250,10 +253,10 @@ fn truncate_series(
     }
 }
 
-fn partial_status(missing: &MissingSources) -> (i32, String) {
+fn partial_status(missing: &MissingSources, request: &MetricsRequest) -> (i32, String) {
     match missing.message() {
         Some(message) => (tempopb::PartialStatus::Partial.into(), message),
-        None => (tempopb::PartialStatus::Complete.into(), String::new()),
+        None => (tempopb::PartialStatus::Complete.into(), request.hint().unwrap_or_default()),
     }
 }
 

@@ -10,7 +10,7 @@ use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use clew_api::search::SearchErrorEvent;
 use clew_coordinator::request::SearchRequest;
-use clew_proto::tempopb::SearchResponse;
+use clew_proto::tempopb::{PartialStatus, SearchResponse};
 use futures::stream::{self, StreamExt as _};
 use http::{HeaderMap, StatusCode, header};
 
@@ -52,7 +52,8 @@ pub(crate) async fn search_events(
 
 fn encode_event(part: Result<SearchResponse, ApiError>) -> serde_json::Result<Bytes> {
     let written = part.and_then(|response| {
-        let missing = (!response.message.is_empty()).then_some(response.message.as_str());
+        let missing = (response.status == i32::from(PartialStatus::Partial))
+            .then_some(response.message.as_str());
         let json = SearchJson { response: &response, missing, explained: None };
         json.to_vec().map_err(|error| encoding_error(&error))
     });

@@ -59,7 +59,7 @@ pub struct ChangesArgs {
 
 #[derive(Debug, Subcommand)]
 pub enum ChangesCommand {
-    /// Check that a version has no more errors than the old one and is no slower, for example a canary
+    /// Check that a version has no more errors than the old one, is no slower and does not use far more tokens, for example a canary
     #[command(after_help = "The default time range is the last hour.\n\
                             Exit codes: 0 passed, 1 worse, 2 invalid command line, \
                             3 too little evidence")]
@@ -126,6 +126,30 @@ pub struct ErrorsArgs {
     pub(crate) limit: usize,
     #[command(flatten)]
     pub(crate) comparison: ComparisonArgs,
+}
+
+/// Whose calls to language models to count.
+#[derive(Debug, Clone, Args)]
+#[command(after_help = "The default time range is the last hour.")]
+pub struct LlmUsageArgs {
+    /// Only the calls that this service makes, passes on or leads to
+    #[arg(long, value_name = "NAME")]
+    pub(crate) service: Option<String>,
+    /// Only the calls in this trace, whenever it was
+    #[arg(long, value_name = "ID")]
+    pub(crate) trace: Option<String>,
+    /// Keys or fields to group by, such as version,customer.id [default: model]
+    #[arg(long, value_name = "KEYS")]
+    pub(crate) by: Option<String>,
+    #[command(flatten)]
+    pub(crate) scope: ScopeArgs,
+    #[command(flatten)]
+    pub(crate) range: TimeRangeArgs,
+    /// Print JSON
+    #[arg(long)]
+    pub(crate) json: bool,
+    #[command(flatten)]
+    pub(crate) api: ApiArgs,
 }
 
 /// Whose usage to show.

@@ -63,6 +63,7 @@ pub async fn run(
         Some(table) => out.write_all(table.as_bytes())?,
     }
     out.flush()?;
+    partial.warning().into_iter().for_each(|hint| print_note(&format!("hint: {}", escape(hint))));
     Ok(report_status(&partial))
 }
 

@@ -35,6 +35,7 @@ const KIND_LABELS: Record<string, string> = {
   own_time: 'Slow',
   call: 'Slow calls',
   more_calls: 'More calls',
+  more_tokens: 'More tokens',
   mix: 'Heavier requests',
   error: 'Failing',
   queue: 'Queue lag',
@@ -105,7 +106,7 @@ const SHARE_OF = { latency: 'added time', errors: 'added failures', traffic: 'lo
 
 /** `80% of the added time`. A queue delays no request, so its cause has no share. */
 export function formatShare({ about, exclusive_share: share, kind }: CauseReport): string {
-  return about && share !== undefined && kind !== 'queue'
+  return about && about !== 'tokens' && share !== undefined && kind !== 'queue'
     ? `${percent(share)} of the ${SHARE_OF[about]}`
     : '';
 }

@@ -6,7 +6,7 @@ import { place, setRange } from '../route.ts';
 import { dark } from '../settings.ts';
 import { Button, Card, Skeleton } from '../shell/components.tsx';
 import { Icon } from '../shell/icon.tsx';
-import { Empty, Failure, Lacking } from '../shell/notices.tsx';
+import { Empty, Failure, Lacking, Warning } from '../shell/notices.tsx';
 import { countComplete, exactCount, fixedRange } from '../time.ts';
 import { onAnySpan } from '../traceql/keys.ts';
 import type { Cached } from './cache.ts';
@@ -49,6 +49,7 @@ export function Charts({ title, emptyTitle, metrics, by, onGroup, tracesLink }: 
   const stale = isStale ? 'search-stale' : '';
   return (
     <>
+      <Warning of={result} />
       {isTableOnly ? (
         <Lacking of={result} />
       ) : (

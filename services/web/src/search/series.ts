@@ -70,6 +70,7 @@ export async function loadMetrics(
       instant.series.filter(({ labels }) => hasSteps || columnOf(labels) !== VALUE),
       series,
     ),
+    ...(instant.message && { message: instant.message }),
     ...incompleteOf(instant, ranged ?? {}),
   };
 }

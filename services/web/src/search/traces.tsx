@@ -5,7 +5,7 @@ import { change, countParameter, href, place, setRange, written as writtenRange 
 import { zone } from '../settings.ts';
 import { Button, Card, IconButton, Skeleton } from '../shell/components.tsx';
 import { Icon } from '../shell/icon.tsx';
-import { Empty, Failure, Lacking } from '../shell/notices.tsx';
+import { Empty, Failure, Lacking, Warning } from '../shell/notices.tsx';
 import { countOf, fixedRange, partsOf, type Span } from '../time.ts';
 import { type Condition, narrow } from '../traceql/conditions.ts';
 import { suggestNames } from '../traceql/keys.ts';
@@ -220,6 +220,7 @@ function List({ found }: { found: TraceSearch }) {
       flush
     >
       <Lacking of={value} />
+      <Warning of={value} />
       {traces.length === 0 && (loading ? <Skeleton lines={6} /> : <Empty title="No traces in the box" />)}
       {traces.length > 0 && (
         <div class={isStale ? 'search-stale' : ''}>

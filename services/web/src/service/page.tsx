@@ -28,6 +28,7 @@ import { Examples } from './examples.tsx';
 import { type ComparedHistories, loadHistories } from './history.ts';
 import { ServiceIncidents } from './incidents.tsx';
 import { LagCard, LagNotice } from './lag.tsx';
+import { LlmUsageCard } from './llm-usage.tsx';
 import { Neighbours } from './neighbours.tsx';
 import { OperationTreeCard } from './operation-tree.tsx';
 import { Overview } from './overview.tsx';
@@ -202,6 +203,7 @@ function ServiceSections({ subject, histories }: SectionProps) {
       )}
       <Lacking of={changes.value} />
       <ReleaseCard releases={releases} />
+      <LlmUsageCard query={{ service: nameParameter(subject), ...exactScope(subject) }} range={range} />
       <OperationsCard subject={subject} />
       {subject.unit !== 'spans' && <OperationTreeCard subject={subject} />}
       <Neighbours subject={subject} />

@@ -1,5 +1,5 @@
 // A release beside its predecessor, per operation.
-import type { ComparedRelease, VersionStats } from '../generated/api.ts';
+import type { ComparedRelease, ComparedUsage, VersionStats, VersionUsage } from '../generated/api.ts';
 import { formatMillis } from '../map/format.ts';
 import { errorRateOf } from '../map/graph.ts';
 import { change, figureHref, place } from '../route.ts';
@@ -7,6 +7,7 @@ import { Badge, Card } from '../shell/components.tsx';
 import { Table } from '../shell/table.tsx';
 import { percent, short } from '../time.ts';
 import { Since } from '../when.tsx';
+import { formatCost } from './llm-usage.tsx';
 import { badgeOf } from './releases.ts';
 import { useRowLimit } from './table.tsx';
 
@@ -38,6 +39,18 @@ function ErrorChange({ from, to, isWorse }: { from: VersionStats; to: VersionSta
   );
 }
 
+function UsageChange({ usage, isWorse }: { usage: ComparedUsage; isWorse: boolean }) {
+  const tokens = ({ tokens, requests }: VersionUsage) => (requests > 0 ? short(tokens / requests) : '–');
+  const cost = ({ cost, requests }: VersionUsage) => formatCost(cost && cost / requests);
+  const tone = isWorse ? 'warn' : '';
+  return (
+    <p class="service-none">
+      Tokens per request: <Change from={tokens(usage.old)} to={tokens(usage.new)} tone={tone} />. Cost per
+      request: <Change from={cost(usage.old)} to={cost(usage.new)} tone={tone} />
+    </p>
+  );
+}
+
 /** `releases` come newest first. */
 export function ReleaseCard({ releases }: { releases: ComparedRelease[] }) {
   const release = releases.find(each => labelOf(each) === place.value.query.get('release')) ?? releases[0];
@@ -64,6 +77,9 @@ export function ReleaseCard({ releases }: { releases: ComparedRelease[] }) {
   );
   return (
     <Card title={`Release ${labelOf(release)}`} hint={hint} actions={picker} flush>
+      {release.llm_usage && (
+        <UsageChange usage={release.llm_usage} isWorse={release.verdict === 'more_tokens'} />
+      )}
       {operations.length > 0 && (
         <Table
           class="service-table service-release"

@@ -11,6 +11,7 @@ export function loadReleases(filter: ChangesQuery, range: Span, signal: AbortSig
 
 const VERDICT_TONES: Partial<Record<ReleaseVerdict, Tone>> = {
   slower: 'warn',
+  more_tokens: 'warn',
   more_errors: 'bad',
   faster: 'good',
   fewer_errors: 'good',

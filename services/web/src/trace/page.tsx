@@ -5,6 +5,7 @@ import { CompareWith } from '../compare/choose.tsx';
 import { useLoad } from '../load.ts';
 import { PinButton } from '../pins/button.tsx';
 import { change, href, place, refreshed, tenant } from '../route.ts';
+import { LlmUsageCard } from '../service/llm-usage.tsx';
 import { Badge, Button, PageHeader, SkeletonCard, Tabs } from '../shell/components.tsx';
 import { Copy } from '../shell/copy.tsx';
 import { EmptyCard, Failure, Lacking } from '../shell/notices.tsx';
@@ -19,7 +20,7 @@ import { Raw } from './raw.tsx';
 import { RootServiceLink } from './service-link.tsx';
 import { asViewed, SkewNotice } from './skew-notice.tsx';
 import { Statistics } from './statistics.tsx';
-import { TraceSummary } from './summary.tsx';
+import { callsIn, TraceSummary, TraceTokens } from './summary.tsx';
 import { Timeline, TimelineControls } from './timeline.tsx';
 import { viewOf } from './view.ts';
 
@@ -91,6 +92,7 @@ function LoadedTrace({ loaded, isPart }: { loaded: Trace; isPart: boolean }) {
         subtitle={
           <span class="trace-summary">
             <TraceSummary trace={trace} />
+            <TraceTokens trace={trace} />
             <span class="nowrap">
               <code>{trace.id}</code> <Copy text={trace.id} title="Copy the trace ID" />
             </span>
@@ -129,6 +131,7 @@ function LoadedTrace({ loaded, isPart }: { loaded: Trace; isPart: boolean }) {
       </div>
       {tab === 'timeline' && <Timeline view={view} hasBacklinks={incoming > 0} />}
       {tab === 'logs' && <LogList view={view} />}
+      {tab === 'statistics' && <LlmUsageCard {...callsIn(trace)} />}
       {tab === 'statistics' && <Statistics trace={trace} critical={view.critical} />}
       {tab === 'links' && <LinksTab trace={trace} backlinks={backlinks} />}
       {tab === 'json' && <Raw id={trace.id} />}

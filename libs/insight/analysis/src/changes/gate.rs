@@ -85,7 +85,7 @@ impl ReleaseGate {
         let previous = if previous_version.is_empty() { "no version" } else { previous_version };
         let requests = comparison.comparable_requests();
         let (result, why) = match comparison.verdict {
-            verdict @ (ReleaseVerdict::MoreErrors | ReleaseVerdict::Slower) => {
+            verdict if verdict.is_worse() => {
                 (ReleaseCheckResult::Failed, verdict.text().to_owned())
             }
             verdict

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
+use clew_api::changes::ComparedUsage;
 pub use clew_api::changes::ReleaseVerdict;
 use clew_api::figure::LinkedCount;
 use clew_model::otlp::view::status::ERROR;
@@ -204,6 +205,8 @@ pub struct ReleaseComparison {
     pub verdict: ReleaseVerdict,
     /// Those that differ first, then the busiest.
     pub operations: Vec<OperationComparison>,
+    /// Set if the new version calls language models.
+    pub usage: Option<ComparedUsage>,
 }
 
 impl ReleaseComparison {
@@ -224,7 +227,7 @@ impl ReleaseComparison {
         let mut operations = Vec::from_iter(pairs.into_iter().map(compare));
         operations.sort_by_key(|each| (each.verdict, std::cmp::Reverse(each.new.requests)));
         let verdict = operations.first().map_or(together, |worst| worst.verdict.min(together));
-        ReleaseComparison { verdict, operations }
+        ReleaseComparison { verdict, operations, usage: None }
     }
 
     /// The number of observed requests of the version that has fewer, summed over the operations.

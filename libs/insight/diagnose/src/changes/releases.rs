@@ -80,7 +80,7 @@ impl ServiceRelease {
     pub fn matters_in(&self, window: &Range<Minute>, verdict: ReleaseVerdict) -> bool {
         self.minutes.start >= window.start
             || self.previous_minutes == self.minutes
-            || matches!(verdict, ReleaseVerdict::MoreErrors | ReleaseVerdict::Slower)
+            || verdict.is_worse()
     }
 }
 

@@ -281,6 +281,7 @@ impl TraceObserver<'_> {
                 observation.value = to_f64(span.period.start.saturating_sub(producer.period.end));
             }
             CauseKind::Error => self.record_failure(at, &mut observation)?,
+            CauseKind::MoreTokens => return None,
         }
         Some(observation)
     }

@@ -50,6 +50,7 @@ impl Cause {
         match self.unit {
             CauseUnit::Ms => format!("{} -> {}", format_ms(before), format_ms(now)),
             CauseUnit::Calls => format!("{before:.1} -> {now:.1} calls"),
+            CauseUnit::Tokens => format!("{before:.0} -> {now:.0} tokens"),
             CauseUnit::PerMinute => format_rates(before, now),
             CauseUnit::Share | CauseUnit::Rate => {
                 format!("{} -> {}", format_percent(before), format_percent(now))

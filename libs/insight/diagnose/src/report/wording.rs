@@ -166,6 +166,14 @@ impl Cause {
                     format!("{caller} {calls} {service} more often for each {request} ({change})"),
                 )
             }
+            CauseKind::MoreTokens => {
+                let uses = format!(
+                    "{} {:.1} times the tokens per request",
+                    tense("uses", "used"),
+                    now / before
+                );
+                (format!("{name} {uses}"), format!("{service} {uses} ({change})"))
+            }
             CauseKind::Mix => {
                 let ([from, to], makes) =
                     ([before, now].map(format_percent), tense("makes", "made"));

@@ -9,12 +9,16 @@ use std::ops::Range;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use async_trait::async_trait;
+use clew_api::changes::ComparedUsage;
+use clew_api::llm_usage::{LlmUsage, VersionUsage};
+use clew_diagnose::changes::ServiceRelease;
 use clew_diagnose::{
-    Diagnosis, DiagnosisInput, DiagnosisQuery, LagHistory, QueueEdge, SegmentRollup, TimeSegment,
-    diagnose,
+    Cause, Diagnosis, DiagnosisInput, DiagnosisQuery, LagHistory, QueueEdge, SegmentRollup,
+    TimeSegment, diagnose,
 };
 use clew_model::UnixNanos;
 use clew_model::hash::{GOLDEN_GAMMA, splitmix64};
+use clew_model::semconv::VERSION_ATTRIBUTES;
 use clew_rollup::{
     CallSide, ConnectionType, Dimensions, Minute, OVERFLOW_NAME, RequestClass, RequestKind, Rollup,
     RollupSelection, RollupSeries, SeriesDetail, SeriesStats, ServiceIdentity, ServiceSet,
@@ -61,6 +65,8 @@ pub(super) enum FaultEffect {
     Thinned(f64),
     /// The spans of all environments are lost.
     Unheard,
+    /// A release of the first service, which no sum shows.
+    MoreTokens,
 }
 
 #[derive(Debug, Clone)]
@@ -215,7 +221,10 @@ impl SimulatedSystem {
                     FaultEffect::SlowerByMs(ms) => own += ms,
                     FaultEffect::Failing(share) => failing += share,
                     FaultEffect::SlowDatabase => database += 200.0,
-                    FaultEffect::Gone | FaultEffect::Unheard | FaultEffect::Thinned(_) => {}
+                    FaultEffect::Gone
+                    | FaultEffect::Unheard
+                    | FaultEffect::Thinned(_)
+                    | FaultEffect::MoreTokens => {}
                 }
             }
             let (network, fails) = (0.5 + rng.uniform(), rng.uniform() < failing);
@@ -329,6 +338,37 @@ impl WatchSource for SimulatedSystem {
 
     async fn accepts_spans(&self) -> bool {
         !self.is_down
+    }
+
+    async fn token_causes(&self, query: DiagnosisQuery) -> Option<Vec<Cause>> {
+        let side = |tokens| VersionUsage {
+            usage: LlmUsage { tokens, ..LlmUsage::default() },
+            requests: 100,
+            ..VersionUsage::default()
+        };
+        let usage = ComparedUsage { old: side(10_000), new: side(90_000) };
+        let wasteful = self.faults.iter().filter(|of| of.effect == FaultEffect::MoreTokens);
+        let seen = wasteful
+            .filter(|of| of.minutes.start < self.now && query.window.start < of.minutes.end);
+        let causes = seen.map(|InjectedFault { minutes, .. }| {
+            let release = ServiceRelease {
+                service: ServiceIdentity::new("service-0", "", "production"),
+                version: "2".into(),
+                previous_version: "1".into(),
+                attribute: VERSION_ATTRIBUTES[0],
+                is_in_rollups: true,
+                has_entry_spans: true,
+                is_weighted: false,
+                is_rollback: false,
+                minutes: minutes.start..minutes.end.min(self.now),
+                previous_minutes: minutes.start - 60..minutes.start,
+                majority_since: None,
+                share: f64::from(u8::from(self.now <= minutes.end)),
+                shares: Vec::new(),
+            };
+            Cause::more_tokens(release, &usage, String::new(), self.now)
+        });
+        Some(causes.collect())
     }
 
     async fn sample_lags(

@@ -25,7 +25,7 @@ pub(super) const HEALTHY_MINUTES: u32 = 5;
 const SILENT_MINUTES: u32 = 120;
 
 /// A fault that has been harmless for this long is the new normal. So is lost traffic without failures.
-const HARMLESS_MINUTES: u32 = DAY_MINUTES;
+pub(super) const HARMLESS_MINUTES: u32 = DAY_MINUTES;
 
 /// An open incident is diagnosed again after a third of its age, within these limits.
 const REFRESH_MINUTES: (u32, u32) = (5, HOUR_MINUTES);
@@ -68,7 +68,7 @@ impl<S: WatchSource> WatchStep<'_, S> {
 
     pub(super) async fn follow(&mut self, at: usize) -> Result<(), S::Error> {
         let (incident, now) = (&self.incidents[at].incident, self.minutes.end);
-        if !incident.is_open() {
+        if !incident.is_open() || incident.is_about_tokens() {
             return Ok(());
         }
         if incident.is_silence() {

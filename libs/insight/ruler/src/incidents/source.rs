@@ -6,12 +6,16 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use clew_analysis::TenantReader;
+use clew_analysis::changes::find_token_causes;
 use clew_analysis::diagnose::{
     DiagnoseRequest, read_history, read_sums, run_diagnosis, sample_lags,
 };
 use clew_analysis::services::DetectedSampler;
+use clew_catalog::FeatureLevel;
 use clew_coordinator::{MissingSources, PartialResult};
-use clew_diagnose::{CauseUnit, Diagnosis, DiagnosisQuery, LagHistory, QueueEdge, SegmentRollup};
+use clew_diagnose::{
+    Cause, CauseUnit, Diagnosis, DiagnosisQuery, LagHistory, QueueEdge, SegmentRollup,
+};
 use clew_incident::{IncidentId, WatchSource};
 use clew_model::{ErrorKind, TenantId, UnixNanos};
 use clew_rollup::{Minute, Rollup, RollupSelection, ServiceSet};
@@ -143,6 +147,20 @@ impl WatchSource for WatcherReader<'_> {
             value.causes.retain(|cause| cause.unit != CauseUnit::PerMinute);
         }
         Ok((value, !missing.is_empty()))
+    }
+
+    async fn token_causes(&self, query: DiagnosisQuery) -> Option<Vec<Cause>> {
+        // Older nodes cannot read such an incident.
+        self.ruler.coordinator.require_level(FeatureLevel::DOCUMENTS).ok()?;
+        if self.ruler.coordinator.is_bucket_down().await {
+            return None;
+        }
+        let read =
+            self.run_within(HISTORY_TIMEOUT, Box::pin(find_token_causes(self.reader(), &query)));
+        let found = read.await.inspect_err(|error| {
+            tracing::info!(tenant = %self.tenant, reason = error.message, "cannot compare the tokens of releases");
+        });
+        found.ok().filter(|found| !lacks_sums(&found.missing)).map(|found| found.value)
     }
 
     async fn compute<T, F>(&self, work: F) -> Result<T, ServiceError>

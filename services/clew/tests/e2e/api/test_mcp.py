@@ -28,7 +28,7 @@ HUGE_VALUES = {
 TOOLS = {
     "diagnose", "error_groups", "changes", "service_health", "dependencies", "search_traces", "metrics",
     "attribute_names", "attribute_values", "trace_outline", "span_details", "compare_traces", "usage", "incidents",
-    "operation_tree", "documents",
+    "operation_tree", "documents", "llm_usage",
 }
 
 

@@ -27,7 +27,8 @@ ROUTES: dict[str, dict[str, Any]] = {
     "/api/operation-tree": {"service": "api"},
 }
 TESTED_APART = {"/api/deletions", "/api/mcp", "/api/scopes", "/api/search/translate", "/api/service-history",
-                "/api/incidents", "/api/alert-rule-preview", "/api/markers", "/api/release-check"}
+                "/api/incidents", "/api/alert-rule-preview", "/api/markers", "/api/release-check",
+                "/api/llm-usage"}
 # These are about one trace, incident or document, a whole tenant or the server.
 UNSCOPED_ROUTES = (r"/api/(echo|import|mutes.*|openapi.yaml|pins.*|receivers.*|sampling.*|session|slo-preview|tenant"
                    r"|alert-rules.*|documents|(boards|incidents|markers|slos|status|.*traces)/.*)")
@@ -95,7 +96,7 @@ def test_every_route(hour: Hour) -> None:
 
 def test_every_command(hour: Hour) -> None:
     listed = run_clew("--help").stdout.split("Query traces:")[1].split("Operate a cluster:")[0]
-    tested_apart, unscoped = {"explain", "delete", "slo", "incidents", "mute", "mark"}, {
+    tested_apart, unscoped = {"explain", "delete", "slo", "incidents", "mute", "mark", "llm"}, {
         "alerts", "document", "trace", "import", "pin", "receivers", "tenant", "sampling"}
     assert set(re.findall(r"^  (\w+)", listed, re.MULTILINE)) == set(COMMANDS) | tested_apart | unscoped
     for command in COMMANDS:
@@ -107,7 +108,8 @@ def test_every_command(hour: Hour) -> None:
 
 
 def test_every_tool(hour: Hour) -> None:
-    tools = [tool for tool in mcp(hour.server, "tools/list")["tools"] if tool["name"] not in ("incidents", "documents")]
+    tools = [tool for tool in mcp(hour.server, "tools/list")["tools"]
+             if tool["name"] not in ("incidents", "documents", "llm_usage")]
     for name in [tool["name"] for tool in tools if "trace_id" not in tool["inputSchema"]["required"]]:
         assert_scoped(name, lambda scope, name=name: call_tool(hour, name, **TOOL_ARGUMENTS.get(name, {}), **scope))
     assert "environment=staging" in json.loads(call_tool(hour, "changes", env="staging"))["link"]

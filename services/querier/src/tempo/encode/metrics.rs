@@ -110,6 +110,8 @@ fn response_tail(
     put(out, r#"],"metrics":"#, &query_stats(metrics.unwrap_or(&SearchMetrics::default())))?;
     if status == i32::from(PartialStatus::Partial) {
         put(out, r#","status":"#, &PARTIAL)?;
+    }
+    if !message.is_empty() {
         put(out, r#","message":"#, &message)?;
     }
     if is_estimate {

@@ -47,6 +47,8 @@ impl SearchJson<'_> {
         if let Some(message) = self.missing {
             put(out, r#","status":"#, &PARTIAL)?;
             put(out, r#","message":"#, &message)?;
+        } else if !self.response.message.is_empty() {
+            put(out, r#","message":"#, &self.response.message)?;
         }
         if let Some(explained) = self.explained {
             put(out, r#","explain":"#, explained)?;
