@@ -66,7 +66,8 @@ impl QueryHandler for LlmUsageQuery {
         let hints = if id.is_some() { "with(extrapolate=false)" } else { "" };
         let calls = calls_of((!spans.is_empty()).then(|| all_of(spans)).as_deref());
         let reader = TenantReader::new(&api.coordinator, tenants);
-        let mut reader = LlmUsageReader { reader, range, hints, missing: &mut missing };
+        let mut reader =
+            LlmUsageReader { reader, range, hints, is_brief: false, missing: &mut missing };
         let mut value = Box::pin(reader.read(&calls, &by)).await?;
         value.partial = PartialNotice::new(missing.message());
         Ok(PartialResult { value, missing })

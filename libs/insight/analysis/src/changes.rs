@@ -471,7 +471,7 @@ impl<'a> ChangeReader<'a> {
         for (release, comparison) in &mut compared {
             if has_calls {
                 comparison.usage =
-                    Box::pin(self.compare_usage(release)).await.unwrap_or_else(|error| {
+                    Box::pin(self.compare_usage(release, false)).await.unwrap_or_else(|error| {
                         self.missing.add(
                             "cut",
                             format!("the tokens of {}", release.service.name),

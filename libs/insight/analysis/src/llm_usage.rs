@@ -44,6 +44,8 @@ pub struct LlmUsageReader<'a> {
     pub range: TimeRange,
     /// The hints of the queries, as in `with(...)`.
     pub hints: &'static str,
+    /// Whether to count only calls and tokens, which takes a third of the time.
+    pub is_brief: bool,
     pub missing: &'a mut MissingSources,
 }
 
@@ -60,13 +62,13 @@ impl LlmUsageReader<'_> {
         type Add = fn(&mut LlmUsage, f64);
         let figures: [(&str, Add); 6] = [
             ("count_over_time()", |of, value| add_count(&mut of.calls, value)),
+            ("sum_over_time(genai:tokens)", |of, value| add_count(&mut of.tokens, value)),
             ("sum_over_time(genai:inputTokens)", |of, value| {
                 add_count(&mut of.input_tokens, value)
             }),
             ("sum_over_time(genai:outputTokens)", |of, value| {
                 add_count(&mut of.output_tokens, value)
             }),
-            ("sum_over_time(genai:tokens)", |of, value| add_count(&mut of.tokens, value)),
             ("sum_over_time(genai:cost)", |of, value| *of.cost.get_or_insert(0.0) += value),
             ("{ genai:cost = nil } | count_over_time()", |of, value| {
                 add_count(&mut of.calls_without_cost, value)
@@ -79,7 +81,7 @@ impl LlmUsageReader<'_> {
                 add(&mut total, value);
                 add(groups.entry(group).or_default(), value);
             }
-            if total.calls == 0 {
+            if total.calls == 0 || self.is_brief && total.tokens > 0 {
                 break;
             }
         }

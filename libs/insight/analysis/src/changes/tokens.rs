@@ -44,7 +44,9 @@ pub async fn find_token_causes(
         };
         let versions = changes.read_versions(&request, ServiceSet::All).await?;
         for release in changes.find_releases(versions).await?.0.into_iter().take(RELEASES_MAX) {
-            if let Some(usage) = changes.compare_usage(&release).await?.filter(has_more_tokens) {
+            if let Some(usage) =
+                changes.compare_usage(&release, true).await?.filter(has_more_tokens)
+            {
                 let requests = changes.requests(&release, &release.version).unwrap_or_default();
                 let calls = format!("{{ {requests} }} && {}", calls_of(None));
                 causes.push(Cause::more_tokens(release, &usage, calls, query.window.end));
@@ -61,6 +63,7 @@ impl ChangeReader<'_> {
             reader: self.reader,
             range,
             hints: "with(sample=true)",
+            is_brief: false,
             missing: &mut self.missing,
         }
     }
@@ -81,6 +84,7 @@ impl ChangeReader<'_> {
     pub(super) async fn compare_usage(
         &mut self,
         release: &ServiceRelease,
+        is_brief: bool,
     ) -> Result<Option<ComparedUsage>, ServiceError> {
         let mut sides = [VersionUsage::default(); 2];
         for (side, (version, minutes)) in sides.iter_mut().zip(release.compared_versions()).rev() {
@@ -90,6 +94,7 @@ impl ChangeReader<'_> {
             };
             let (calls, mut reader) =
                 (calls_of(Some(&requests)), self.usage_reader(minutes, COMPARED_MINUTES));
+            reader.is_brief = is_brief;
             side.usage = Box::pin(reader.read(&calls, &[])).await?.total;
             if side.usage.calls == 0 {
                 break;
@@ -97,8 +102,7 @@ impl ChangeReader<'_> {
             side.call_tokens_max =
                 reader.count(&format!("{calls} | max_over_time(genai:tokens)")).await?;
             // Health checks and other endpoints would dilute the tokens, by a share that varies.
-            let calling =
-                format!("{{ {} }} << {{ {requests} }} | count_over_time()", reports_usage());
+            let calling = format!("{} << {{ {requests} }} | count_over_time()", calls_of(None));
             let calling = if release.has_entry_spans { reader.count(&calling).await? } else { 0 };
             side.requests = if calling > 0 { calling } else { side.usage.calls };
         }

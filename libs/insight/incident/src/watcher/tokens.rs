@@ -35,7 +35,10 @@ impl<S: WatchSource> WatchStep<'_, S> {
             (self.minutes.end, |of: &Incident| of.is_open() && of.is_about_tokens());
         let open = self.incidents.iter().filter(|of| is_followed(&of.incident));
         let onset = open.map(|of| of.incident.onset).min();
-        if onset.is_some() && now < self.watcher.tokens_compared_at + FOLLOW_MINUTES {
+        // News of other faults does not wait for this.
+        if self.incidents.iter().any(|of| of.texts.is_some())
+            || onset.is_some() && now < self.watcher.tokens_compared_at + FOLLOW_MINUTES
+        {
             return;
         }
         let window = onset.unwrap_or(now).min(now.saturating_sub(RECENT_MINUTES))..now;
