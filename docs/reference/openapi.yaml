@@ -906,6 +906,35 @@ paths:
         "429": {"$ref":"#/components/responses/TooManyRequests"}
         "503": {"$ref":"#/components/responses/Unavailable"}
         default: {"$ref":"#/components/responses/Error"}
+  /api/llm-usage:
+    get:
+      operationId: "getLlmUsage"
+      summary: "Count the tokens and the cost of calls to language models"
+      description: "Each call counts once, however many spans report it."
+      tags: ["Metrics"]
+      x-permission: "read"
+      parameters:
+        - {"$ref":"#/components/parameters/Tenant"}
+        - {"$ref":"#/components/parameters/AllowPartial"}
+        - {"$ref":"#/components/parameters/MaxAge"}
+        - {"$ref":"#/components/parameters/MaxAgeHeader"}
+        - {"name":"start","in":"query","required":false,"description":"The start of the time range; by default, an hour before its end.","schema":{"$ref":"#/components/schemas/Time"}}
+        - {"name":"end","in":"query","required":false,"description":"The end of the time range; by default, now.","schema":{"$ref":"#/components/schemas/Time"}}
+        - {"name":"since","in":"query","required":false,"description":"The length: from `start`, or else up to `end` or now. It is ignored if both ends are given.","schema":{"type":"string"}}
+        - {"name":"environment","in":"query","required":false,"description":"Only this deployment environment. `<none>` selects the services without one.","schema":{"type":"string"}}
+        - {"name":"namespace","in":"query","required":false,"description":"Only this `service.namespace`. `<none>` selects the services without one.","schema":{"type":"string"}}
+        - {"name":"service","in":"query","required":false,"description":"Only the calls that this service makes, passes on or leads to.","schema":{"type":"string"}}
+        - {"name":"trace_id","in":"query","required":false,"description":"Only the calls in this trace. It needs no time range.","schema":{"type":"string"}}
+        - {"name":"q","in":"query","required":false,"description":"Only the calls at or below the spans that match this TraceQL filter.","schema":{"type":"string"}}
+        - {"name":"by","in":"query","required":false,"description":"Up to five keys or fields, with commas, such as `model,customer.id`. By default, `model`.","schema":{"type":"string"}}
+      responses:
+        "200": {"description":"The fields with which a response says that it is incomplete.","headers":{"X-Clew-Partial":{"$ref":"#/components/headers/Partial"},"X-Clew-Complete-Until":{"$ref":"#/components/headers/CompleteUntil"}},"content":{"application/json":{"schema":{"$ref":"#/components/schemas/LlmUsageResponse"}}}}
+        "400": {"$ref":"#/components/responses/BadRequest"}
+        "401": {"$ref":"#/components/responses/Unauthorized"}
+        "403": {"$ref":"#/components/responses/Forbidden"}
+        "429": {"$ref":"#/components/responses/TooManyRequests"}
+        "503": {"$ref":"#/components/responses/Unavailable"}
+        default: {"$ref":"#/components/responses/Error"}
   /api/operation-tree:
     get:
       operationId: "getOperationTree"
@@ -3308,6 +3337,7 @@ components:
         - {"type":"string","const":"queue","description":"Messages wait in `queue` for the service, which consumes them."}
         - {"type":"string","const":"wait","description":"The service waits before its calls to `callee`, as with an exhausted pool."}
         - {"type":"string","const":"traffic","description":"The service or one of its endpoints gets fewer requests, or has vanished."}
+        - {"type":"string","const":"more_tokens","description":"A release uses far more tokens of language models for each request."}
       description: "How a cause made requests slower, or fail."
     CauseReport:
       type: "object"
@@ -3377,6 +3407,7 @@ components:
         - {"type":"string","const":"share","description":"Share of the requests."}
         - {"type":"string","const":"rate","description":"Share of the visits or calls that fail."}
         - {"type":"string","const":"per_minute","description":"Requests per minute."}
+        - {"type":"string","const":"tokens","description":"Tokens per request."}
       description: "The unit of a figure that has changed."
     ChangeBreakdown:
       type: "object"
@@ -3522,8 +3553,15 @@ components:
         verdict_text: {"type":"string","description":"The verdict in words, such as `no clear difference`."}
         operations: {"type":"array","items":{"$ref":"#/components/schemas/ComparedOperation"},"description":"Those that differ first, then the busiest.","maxItems":50}
         operations_total: {"type":"integer","format":"int64","minimum":0}
+        llm_usage: {"description":"Only if the new version calls language models.","$ref":"#/components/schemas/ComparedUsage"}
       required: ["service","environment","version","previous_version","attribute","rollback","since","share","series","verdict","verdict_text","operations","operations_total"]
       description: "A release, with the new version compared to the old one."
+    ComparedUsage:
+      type: "object"
+      properties:
+        old: {"$ref":"#/components/schemas/VersionUsage"}
+        new: {"$ref":"#/components/schemas/VersionUsage"}
+      required: ["old","new"]
     ConsumerLag:
       type: "object"
       properties:
@@ -3996,6 +4034,41 @@ components:
         otlp_http: {"type":"string"}
         rpc: {"type":"string"}
       required: ["http","otlp_grpc","otlp_http","rpc"]
+    LlmUsage:
+      type: "object"
+      properties:
+        calls: {"type":"integer","format":"int64","minimum":0}
+        input_tokens: {"type":"integer","format":"int64","minimum":0}
+        output_tokens: {"type":"integer","format":"int64","minimum":0}
+        tokens: {"type":"integer","format":"int64","minimum":0,"description":"Both together, and those of calls that only report a total."}
+        cost: {"type":["number","null"],"format":"double","description":"The sum of what the senders report, in their currency. Null if no call has a cost."}
+        calls_without_cost: {"type":"integer","format":"int64","minimum":0}
+      required: ["calls","input_tokens","output_tokens","tokens","cost","calls_without_cost"]
+      description: "What some calls to language models have used."
+    LlmUsageGroup:
+      type: "object"
+      properties:
+        values: {"type":"array","items":{"type":["string","null"]},"description":"One for each field in `by`. Null where the calls have none."}
+        calls: {"type":"integer","format":"int64","minimum":0}
+        input_tokens: {"type":"integer","format":"int64","minimum":0}
+        output_tokens: {"type":"integer","format":"int64","minimum":0}
+        tokens: {"type":"integer","format":"int64","minimum":0,"description":"Both together, and those of calls that only report a total."}
+        cost: {"type":["number","null"],"format":"double","description":"The sum of what the senders report, in their currency. Null if no call has a cost."}
+        calls_without_cost: {"type":"integer","format":"int64","minimum":0}
+      required: ["values","calls","input_tokens","output_tokens","tokens","cost","calls_without_cost"]
+      description: "What some calls to language models have used."
+    LlmUsageResponse:
+      type: "object"
+      properties:
+        by: {"type":"array","items":{"type":"string"},"description":"The fields of the groups, in TraceQL."}
+        total: {"$ref":"#/components/schemas/LlmUsage"}
+        groups: {"type":"array","items":{"$ref":"#/components/schemas/LlmUsageGroup"},"description":"Those with the most tokens first.","maxItems":1000}
+        groups_total: {"type":"integer","format":"int64","minimum":0,"description":"The length of `groups` before it was cut."}
+        query: {"type":"string","description":"TraceQL that finds one span for each call."}
+        status: {"description":"Only in incomplete responses.","$ref":"#/components/schemas/PartialStatus"}
+        message: {"type":"string","description":"What is missing or estimated, and why."}
+      required: ["by","total","groups","groups_total","query"]
+      description: "The fields with which a response says that it is incomplete."
     LoginGrant:
       anyOf:
         - {"type":"object","properties":{"code":{"type":"string"},"code_verifier":{"type":"string"}},"required":["code","code_verifier"]}
@@ -4544,11 +4617,11 @@ components:
     ReleaseCheckResult:
       oneOf:
         - {"type":"string","enum":["passed"]}
-        - {"type":"string","const":"failed","description":"It has more errors, or is slower."}
+        - {"type":"string","const":"failed","description":"It has more errors, is slower, or uses far more tokens."}
         - {"type":"string","const":"unknown","description":"There are too few requests, or some could not be read."}
     ReleaseVerdict:
       type: "string"
-      enum: ["more_errors","slower","fewer_errors","faster","same","too_few_requests"]
+      enum: ["more_errors","slower","more_tokens","fewer_errors","faster","same","too_few_requests"]
     RequestChange:
       type: "object"
       properties:
@@ -5053,6 +5126,7 @@ components:
         - {"type":"string","const":"latency","description":"Requests are slow."}
         - {"type":"string","const":"errors","description":"Requests fail."}
         - {"type":"string","const":"traffic","description":"Requests no longer arrive."}
+        - {"type":"string","const":"tokens","description":"Requests use more tokens of language models. Only a cause has this symptom."}
       description: "The symptom to explain."
     TagNamesV1:
       type: "object"
@@ -5247,4 +5321,17 @@ components:
         p99_ms: {"type":["number","null"],"format":"double"}
       required: ["requests","errors","p50_ms","p99_ms"]
       description: "The requests that one version handled."
+    VersionUsage:
+      type: "object"
+      properties:
+        calls: {"type":"integer","format":"int64","minimum":0}
+        input_tokens: {"type":"integer","format":"int64","minimum":0}
+        output_tokens: {"type":"integer","format":"int64","minimum":0}
+        tokens: {"type":"integer","format":"int64","minimum":0,"description":"Both together, and those of calls that only report a total."}
+        cost: {"type":["number","null"],"format":"double","description":"The sum of what the senders report, in their currency. Null if no call has a cost."}
+        calls_without_cost: {"type":"integer","format":"int64","minimum":0}
+        requests: {"type":"integer","format":"int64","minimum":0,"description":"Its requests that called a model. If it has none, each call counts as one."}
+        call_tokens_max: {"type":"integer","format":"int64","minimum":0,"description":"The tokens of its largest call."}
+      required: ["calls","input_tokens","output_tokens","tokens","cost","calls_without_cost","requests","call_tokens_max"]
+      description: "What a version has used, in up to an hour of the time in which it is compared."
     # End of the generated schemas.

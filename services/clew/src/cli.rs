@@ -24,7 +24,17 @@ const COMMAND_GROUPS: [(&str, &[&str]); 8] = [
     ("Query traces", &["search", "trace", "metrics", "explain"]),
     (
         "Investigate",
-        &["incidents", "mute", "receivers", "diagnose", "operations", "errors", "changes", "slo"],
+        &[
+            "incidents",
+            "mute",
+            "receivers",
+            "diagnose",
+            "operations",
+            "errors",
+            "changes",
+            "llm-usage",
+            "slo",
+        ],
     ),
     ("Keep your own questions", &["document", "alerts", "mark"]),
     ("Manage data", &["usage", "import", "export", "pin", "delete", "tenant", "sampling"]),
@@ -102,6 +112,8 @@ pub(crate) enum ClewCommand {
     Diagnose(DiagnoseArgs),
     /// Show where the requests to an endpoint spend their time
     Operations(clew_tools::cli::OperationsArgs),
+    /// Show the tokens and the cost of calls to language models
+    LlmUsage(clew_tools::cli::LlmUsageArgs),
     /// Show what is failing, and which failures are new
     Errors(clew_tools::cli::ErrorsArgs),
     /// Show who sends the most bytes, and whose instrumentation is broken

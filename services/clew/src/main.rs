@@ -96,6 +96,7 @@ fn main() -> ExitCode {
         ClewCommand::Mark(args) => run_and_print(clew_tools::mark::run(args)),
         ClewCommand::Diagnose(diagnose) => run_report(diagnose::run(diagnose)),
         ClewCommand::Incidents(args) => run_report(clew_tools::incidents::run(args)),
+        ClewCommand::LlmUsage(args) => run_report(clew_tools::llm_usage::run(args)),
         ClewCommand::Operations(args) => run_report(clew_tools::operations::run(args)),
         ClewCommand::Errors(args) => run_report(clew_tools::errors::run(args)),
         ClewCommand::Usage(args) => run_report(clew_tools::usage::run(args)),

@@ -25,6 +25,7 @@ mod http;
 mod incidents;
 mod jaeger;
 mod limits;
+mod llm_usage;
 mod markers;
 mod mcp;
 mod metrics;

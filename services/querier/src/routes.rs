@@ -12,6 +12,7 @@ use clew_api::alert_rules::{AlertRulePreviewQuery, AlertRulesQuery};
 use clew_api::changes::{ChangesQuery, ReleaseCheckQuery};
 use clew_api::diagnose::DiagnoseQuery;
 use clew_api::errors::ErrorsQuery;
+use clew_api::llm_usage::LlmUsageQuery;
 use clew_api::markers::MarkersQuery;
 use clew_api::operation_tree::OperationTreeQuery;
 use clew_api::search::TranslateQuery;
@@ -44,6 +45,7 @@ fn http_routes() -> impl Iterator<Item = ApiRoute> {
         Route::new(ScopesQuery::PATH, READ, any(handle::<ScopesQuery>)),
         Route::new(TranslateQuery::PATH, READ, any(handle::<TranslateQuery>)),
         Route::new(OperationTreeQuery::PATH, READ, any(handle::<OperationTreeQuery>)),
+        Route::new(LlmUsageQuery::PATH, READ, any(handle::<LlmUsageQuery>)),
         Route::new(UsageQuery::PATH, READ, any(handle::<UsageQuery>)),
         // Its tools only read.
         Route::new("/api/mcp", READ, any(mcp::respond)),

@@ -23,6 +23,7 @@ pub mod fsck;
 pub mod health;
 pub mod import;
 pub mod incidents;
+pub mod llm_usage;
 pub mod login;
 pub mod mark;
 mod metastore;

@@ -27,6 +27,7 @@ pub mod figure;
 pub mod import;
 pub mod incidents;
 pub mod link;
+pub mod llm_usage;
 pub mod login;
 pub mod markers;
 pub mod metrics;
@@ -72,6 +73,7 @@ const MODULES: &[fn(&mut generate::ApiDescription)] = &[
     markers::describe,
     metrics::describe,
     mutes::describe,
+    llm_usage::describe,
     operation_tree::describe,
     pins::describe,
     receivers::describe,

@@ -17,6 +17,7 @@ pub mod error;
 pub mod hash;
 pub mod id;
 mod injected_bug;
+pub mod json_path;
 pub mod log_buckets;
 pub mod logs;
 pub mod otlp;

@@ -8,6 +8,7 @@
 mod address;
 mod error;
 mod failure_rule;
+pub mod genai;
 mod peer;
 mod purpose;
 mod rejection;

@@ -78,6 +78,8 @@ fn a_filter_reads_the_fields_of_one_span() {
         (r#"{ event:name = "exception" && event.exception.type = "Sold" }"#, true),
         (r#"{ span.tags = "b" && .service.name = "booking" && span.other = nil }"#, true),
         ("{ span.* = 409 }", true),
+        (r#"{ json(span.tags, "[1]") = "b" && pattern(name) = "POST /book" }"#, true),
+        (r#"{ json(span.tags, "[0]") = "b" }"#, false),
         ("{ kind = client || resource.code = 409 || event.code = 409 }", false),
         ("{ span.code / (span.code - 409) = 1 }", false),
     ] {
@@ -94,6 +96,7 @@ fn a_filter_that_needs_more_than_the_span_is_refused() {
         (r#"{ rootName = "a" }"#, "cannot read rootName"),
         ("{ parent.span.a = 1 }", "cannot read parent"),
         ("{ any.a = 1 }", "cannot read any.a"),
+        ("{ genai:tokens > 1 }", "cannot read genai:tokens"),
         ("{ link.a = 1 }", "cannot read link.a"),
     ] {
         let definition = serde_json::from_value(json!({"filter": filter, "status": "ok"})).unwrap();

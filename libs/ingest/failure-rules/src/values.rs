@@ -2,11 +2,13 @@
 
 use std::cell::OnceCell;
 
+use clew_model::otlp::plain_json::format_value;
 use clew_model::otlp::view::{ScopeView, array_elements};
 use clew_model::otlp::{AnyValueView, EventView, KeyValueView, SpanView};
 use clew_model::wire::WireError;
+use clew_traceql::eval::EventLinkCursor;
 use clew_traceql::{
-    AttributeScope, Intrinsic, ScopedField, SpanKind, SpanStatus, SpanValues, Static,
+    AttributeScope, FieldRef, Intrinsic, ScopedField, SpanKind, SpanStatus, SpanValues, Static,
 };
 
 pub(crate) fn is_known_on_arrival(field: &ScopedField) -> bool {
@@ -110,6 +112,20 @@ impl SpanValues for ArrivingSpan<'_> {
             Intrinsic::InstrumentationVersion => Static::string(self.scope?.version),
             _ => return None,
         })
+    }
+
+    fn computed(&self, field: &FieldRef, cursor: EventLinkCursor) -> Option<Static> {
+        let event = cursor.event.unwrap_or_default();
+        let argument = field.innermost().fields().iter().find_map(|field| match field {
+            ScopedField::Intrinsic(of) => self.intrinsic(*of).or(self.event_intrinsic(event, *of)),
+            ScopedField::Attribute(scope, name) => match self.find(*scope, event, name)? {
+                AnyValueView::Empty | AnyValueView::Bytes(_) => None,
+                // Functions get maps and arrays as JSON text.
+                value => Static::from_scalar(&value)
+                    .or_else(|| Some(Static::string(&format_value(value).ok()?))),
+            },
+        });
+        Some(field.apply_functions(argument?))
     }
 
     fn event_count(&self) -> usize {

@@ -1,4 +1,5 @@
 // The causes of a diagnosis or an incident: tiles to choose one, and its chart beside its evidence.
+import { figureQuery } from '../documents/queries.ts';
 import type { CauseReport } from '../generated/api.ts';
 import { change, figureHref, href, linkRange, type Query } from '../route.ts';
 import { scopeOf } from '../scope.ts';
@@ -109,7 +110,12 @@ export function CauseDetails({ cause, isInHeadline, hasTile, within = {} }: Caus
               <span class="faint">{impactLabel(affected)}</span>
             </p>
           )}
-          <FigureChart series={series} release={release} end={cause.ended ? cause.until : undefined} />
+          <FigureChart
+            series={series}
+            kept={figureQuery(series.figure, affected, cause.query)}
+            release={release}
+            end={cause.ended ? cause.until : undefined}
+          />
         </div>
       )}
       <Evidence cause={cause} showsChange={!hasTile && !(isOwnFigure && series && affected)} />

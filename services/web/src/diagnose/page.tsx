@@ -1,6 +1,8 @@
 // Why requests are slow, or fail: the verdict, its causes, and the evidence for the selected one.
+import { figureQuery } from '../documents/queries.ts';
 import type { ChangeBreakdown, DiagnoseResponse } from '../generated/api.ts';
 import { useLoad, useRange } from '../load.ts';
+import { RecentMarkers } from '../markers/recent.tsx';
 import { change, href, place } from '../route.ts';
 import { Button, Card, PageHeader, Segmented, Skeleton } from '../shell/components.tsx';
 import { EstimateNotice, Failure, Lacking } from '../shell/notices.tsx';
@@ -95,10 +97,11 @@ function Findings({ diagnosis, selectedKey, subject: { service, q } }: FindingsP
       {selected && (
         <CauseDetails cause={selected} isInHeadline={selected === causes[0]} hasTile={causes.length > 1} />
       )}
+      <RecentMarkers markers={diagnosis.markers} />
       {selected && <Examples key={causeKey(selected)} cause={selected} />}
       {!selected && series && (
         <Card title="All requests" hint={figureLabel(series.figure)}>
-          <FigureChart series={series} />
+          <FigureChart series={series} kept={figureQuery(series.figure, undefined, searched)} />
         </Card>
       )}
     </>

@@ -224,7 +224,7 @@ bad_spans?: LinkedCount, };
 /**
  * How a cause made requests slower, or fail.
  */
-export type CauseKind = "own_time" | "call" | "more_calls" | "mix" | "error" | "queue" | "wait" | "traffic";
+export type CauseKind = "own_time" | "call" | "more_calls" | "mix" | "error" | "queue" | "wait" | "traffic" | "more_tokens";
 
 /**
  * A cause with its evidence. One pair of `from_` and `to_` has the value before and now, where it
@@ -356,7 +356,7 @@ namespace?: string, environment?: string, };
 /**
  * The unit of a figure that has changed.
  */
-export type CauseUnit = "ms" | "calls" | "share" | "rate" | "per_minute";
+export type CauseUnit = "ms" | "calls" | "share" | "rate" | "per_minute" | "tokens";
 
 /**
  * Divides the added time or failures of requests among services. Unlike a cause, a share need not be
@@ -560,7 +560,11 @@ verdict_text: string,
 /**
  * Those that differ first, then the busiest.
  */
-operations: Array<ComparedOperation>, operations_total: number, service: string, namespace?: string,
+operations: Array<ComparedOperation>, operations_total: number,
+/**
+ * Only if the new version calls language models.
+ */
+llm_usage?: ComparedUsage, service: string, namespace?: string,
 /**
  * Empty if the spans name none.
  */
@@ -577,6 +581,8 @@ attribute: string,
  * Whether the version was seen before the previous one.
  */
 rollback: boolean, since: string, };
+
+export type ComparedUsage = { old: VersionUsage, new: VersionUsage, };
 
 /**
  * How long messages waited, from the end of the producer's span to the start of the consumer's.
@@ -1494,6 +1500,102 @@ namespace?: string, };
 export type ListenAddresses = { http: string, otlp_grpc: string, otlp_http: string, rpc: string, };
 
 /**
+ * What some calls to language models have used.
+ */
+export type LlmUsage = { calls: number, input_tokens: number, output_tokens: number,
+/**
+ * Both together, and those of calls that only report a total.
+ */
+tokens: number,
+/**
+ * The sum of what the senders report, in their currency. Null if no call has a cost.
+ */
+cost: number | null, calls_without_cost: number, };
+
+export type LlmUsageGroup = {
+/**
+ * One for each field in `by`. Null where the calls have none.
+ */
+values: Array<string | null>, calls: number, input_tokens: number, output_tokens: number,
+/**
+ * Both together, and those of calls that only report a total.
+ */
+tokens: number,
+/**
+ * The sum of what the senders report, in their currency. Null if no call has a cost.
+ */
+cost: number | null, calls_without_cost: number, };
+
+/**
+ * Count the tokens and the cost of calls to language models
+ *
+ * Each call counts once, however many spans report it.
+ */
+export type LlmUsageQuery = {
+/**
+ * Only the calls that this service makes, passes on or leads to.
+ */
+service?: string,
+/**
+ * Only the calls in this trace. It needs no time range.
+ */
+trace_id?: string,
+/**
+ * Only the calls at or below the spans that match this TraceQL filter.
+ */
+q?: string,
+/**
+ * Up to five keys or fields, with commas, such as `model,customer.id`. By default, `model`.
+ */
+by?: string,
+/**
+ * The start of the time range; by default, an hour before its end.
+ */
+start?: string,
+/**
+ * The end of the time range; by default, now.
+ */
+end?: string,
+/**
+ * The length: from `start`, or else up to `end` or now. It is ignored if both ends are given.
+ */
+since?: string,
+/**
+ * Only this deployment environment. `<none>` selects the services without one.
+ */
+environment?: string,
+/**
+ * Only this `service.namespace`. `<none>` selects the services without one.
+ */
+namespace?: string, };
+
+export type LlmUsageResponse = {
+/**
+ * The fields of the groups, in TraceQL.
+ */
+by: Array<string>, total: LlmUsage,
+/**
+ * Those with the most tokens first.
+ */
+groups: Array<LlmUsageGroup>,
+/**
+ * The length of `groups` before it was cut.
+ */
+groups_total: number,
+/**
+ * TraceQL that finds one span for each call.
+ */
+query: string,
+/**
+ * Only in incomplete responses.
+ */
+status?: PartialStatus,
+/**
+ * What is missing or estimated, and why.
+ */
+message?: string, };
+
+/**
  * What is exchanged for tokens.
  */
 export type LoginGrant = { code: string, code_verifier: string, } | { refresh_token: string, };
@@ -2347,7 +2449,7 @@ namespace?: string, };
 
 export type ReleaseCheckResult = "failed" | "unknown" | "passed";
 
-export type ReleaseVerdict = "more_errors" | "slower" | "fewer_errors" | "faster" | "same" | "too_few_requests";
+export type ReleaseVerdict = "more_errors" | "slower" | "more_tokens" | "fewer_errors" | "faster" | "same" | "too_few_requests";
 
 /**
  * How requests changed. It has the pair of `from_` and `to_` that fits `about`, with null for a
@@ -3324,7 +3426,7 @@ effect: string, };
 /**
  * The symptom to explain.
  */
-export type Symptom = "latency" | "errors" | "traffic";
+export type Symptom = "latency" | "errors" | "traffic" | "tokens";
 
 /**
  * Names without their scopes.
@@ -3657,3 +3759,24 @@ export type VersionCount = { version: string, count: number, };
  * The requests that one version handled.
  */
 export type VersionStats = { requests: number, errors: number, p50_ms: number | null, p99_ms: number | null, };
+
+/**
+ * What a version has used, in up to an hour of the time in which it is compared.
+ */
+export type VersionUsage = {
+/**
+ * Its requests that called a model. If it has none, each call counts as one.
+ */
+requests: number,
+/**
+ * The tokens of its largest call.
+ */
+call_tokens_max: number, calls: number, input_tokens: number, output_tokens: number,
+/**
+ * Both together, and those of calls that only report a total.
+ */
+tokens: number,
+/**
+ * The sum of what the senders report, in their currency. Null if no call has a cost.
+ */
+cost: number | null, calls_without_cost: number, };

@@ -212,7 +212,8 @@ export function NewErrors({ range }: { range: Span }) {
 
 export function RecentReleases({ range }: { range: Span }) {
   const load = useLoad(range, signal => loadReleases({}, range, signal));
-  const isWorse = ({ verdict }: ComparedRelease) => Number(verdict === 'slower' || verdict === 'more_errors');
+  const isWorse = ({ verdict }: ComparedRelease) =>
+    Number(['slower', 'more_errors', 'more_tokens'].includes(verdict));
   const releases = [...(load.value?.releases ?? [])].sort((a, b) => isWorse(b) - isWorse(a));
   const items = releases.map(release => {
     const { service, namespace = '', environment, version, previous_version: previous, since } = release;

@@ -2,8 +2,9 @@
 import { useSignal } from '@preact/signals';
 import { useEffect, useRef } from 'preact/hooks';
 import { axisLabel } from '../chart/axis.ts';
-import { type Exemplar, Overlay } from '../chart/overlay.tsx';
+import { type Exemplar, heightOfLabels, Overlay } from '../chart/overlay.tsx';
 import { penOf, useSize } from '../chart/size.ts';
+import { useChartMarkers } from '../markers/markers.ts';
 import { dark, zone } from '../settings.ts';
 import { countOf, partsOf } from '../time.ts';
 import { type Box, boxBetween, cornersOf, type Frame, type Heat, stepOf, ticksOf } from './heat.ts';
@@ -23,22 +24,25 @@ interface Props {
   onBox: (box: Box | undefined) => void;
 }
 
-export function Heatmap({ heat, show, height = HEATMAP_HEIGHT, box, exemplars, onBox }: Props) {
+export function Heatmap({ heat, show, height: outer = HEATMAP_HEIGHT, box, exemplars, onBox }: Props) {
   const [holder, { width }] = useSize();
   const canvas = useRef<HTMLCanvasElement>(null);
   const drawn = useSignal<[number, number, number, number] | undefined>(undefined);
   const under = useSignal('');
+  const markers = useChartMarkers((heat.times[0] ?? 0) / 1e3 - heat.step, (heat.times.at(-1) ?? 0) / 1e3);
+  // The labels take their room from the heatmap, so that the page does not move when they arrive.
+  const height = outer - heightOfLabels(markers);
   const frame: Frame = { width, height, left: LEFT, bottom: BOTTOM };
   useEffect(() => {
     if (canvas.current && width > 0) draw(canvas.current, heat, frame, show);
-  }, [heat, width, dark.value, zone.value]);
+  }, [heat, width, height, dark.value, zone.value]);
 
   const at = (event: PointerEvent): [number, number] => {
     const { left, top } = (event.currentTarget as Element).getBoundingClientRect();
     return [event.clientX - left, event.clientY - top];
   };
   const begin = (event: PointerEvent) => {
-    if (event.button !== 0 || event.target !== canvas.current) return;
+    if (event.button !== 0 || (event.target as Element).closest('a')) return;
     (event.currentTarget as Element).setPointerCapture(event.pointerId);
     const [x, y] = at(event);
     drawn.value = [x, y, x, y];
@@ -65,7 +69,7 @@ export function Heatmap({ heat, show, height = HEATMAP_HEIGHT, box, exemplars, o
     <div
       class="heatmap"
       ref={holder}
-      style={{ height: `${height}px` }}
+      style={{ height: `${height}px`, marginTop: `${outer - height}px` }}
       title={under.value}
       onPointerDown={begin}
       onPointerMove={move}
@@ -75,7 +79,7 @@ export function Heatmap({ heat, show, height = HEATMAP_HEIGHT, box, exemplars, o
       }}
     >
       <canvas ref={canvas} role="img" aria-label="Heatmap" />
-      {exemplars && width > 0 && <Overlay layout={layoutOf(heat, frame)} show={show} exemplars={exemplars} />}
+      {width > 0 && <Overlay layout={layoutOf(heat, frame)} {...{ show, exemplars, markers }} />}
       {shown && (
         <div
           class="heatmap-box"

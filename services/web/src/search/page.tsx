@@ -124,7 +124,7 @@ export function SearchPage() {
                 onSelect={tab => tab !== 'query' && show(tab)}
               />
             )}
-            {(metricsQuery || query) && <KeepButtons query={metricsQuery || query} />}
+            <KeepButtons query={metricsQuery || query || '{}'} />
             {view === 'traces' ? (
               <Traces
                 {...{ input, range, box, found }}

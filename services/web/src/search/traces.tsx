@@ -1,11 +1,13 @@
 // The result of a search as traces: the heatmap, what sets some spans apart, and the list.
+
 import { useRef } from 'preact/hooks';
+import { KeepButtons } from '../documents/keep.tsx';
 import type { SearchResponse } from '../generated/api.ts';
 import { change, countParameter, href, place, setRange, written as writtenRange } from '../route.ts';
 import { zone } from '../settings.ts';
 import { Button, Card, IconButton, Skeleton } from '../shell/components.tsx';
 import { Icon } from '../shell/icon.tsx';
-import { Empty, Failure, Lacking } from '../shell/notices.tsx';
+import { Empty, Failure, Lacking, Warning } from '../shell/notices.tsx';
 import { countOf, fixedRange, partsOf, type Span } from '../time.ts';
 import { type Condition, narrow } from '../traceql/conditions.ts';
 import { suggestNames } from '../traceql/keys.ts';
@@ -170,6 +172,7 @@ function Durations({
       )}
       {question('slow', 'What is slow?')}
       {question('errors', 'What fails?')}
+      <KeepButtons query={pipe(query || ROOT_SPANS, 'histogram_over_time(duration)')} />
     </>
   );
   return (
@@ -220,6 +223,7 @@ function List({ found }: { found: TraceSearch }) {
       flush
     >
       <Lacking of={value} />
+      <Warning of={value} />
       {traces.length === 0 && (loading ? <Skeleton lines={6} /> : <Empty title="No traces in the box" />)}
       {traces.length > 0 && (
         <div class={isStale ? 'search-stale' : ''}>

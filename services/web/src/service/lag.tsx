@@ -3,6 +3,7 @@ import { useMemo } from 'preact/hooks';
 import { Chart } from '../chart/chart.tsx';
 import { alignEarlier } from '../chart/options.tsx';
 import { seriesColour } from '../colours.ts';
+import { keptSpans } from '../documents/queries.ts';
 import { formatLatency, formatMillis } from '../map/format.ts';
 import { idOf } from '../map/graph.ts';
 import { NodeName } from '../map/node-name.tsx';
@@ -10,7 +11,7 @@ import { serviceLabel } from '../scope.ts';
 import { dark } from '../settings.ts';
 import { Card, Stat } from '../shell/components.tsx';
 import type { ComparedHistories } from './history.ts';
-import type { Subject } from './subject.ts';
+import { figureOf, type Subject } from './subject.ts';
 import { LoadState } from './table.tsx';
 
 const CONSUMERS_MAX = 8;
@@ -49,6 +50,11 @@ export function LagCard({ subject, histories }: { subject: Subject; histories: C
       })),
     [histories.value, histories.earlier, dark.value],
   );
+  const [busiest] = subject.outgoing.toSorted((a, b) => b.requests - a.requests);
+  const kept = busiest && {
+    ...keptSpans(figureOf(subject, busiest.filter), 'rate()'),
+    substitute: `Messages per second to ${busiest.to.name}`,
+  };
   const hint = `the mean wait of messages per consumer${all.length > CONSUMERS_MAX ? ', for the busiest' : ''}`;
   return (
     <Card title="Lag" hint={hint} class="service-lag">
@@ -71,7 +77,14 @@ export function LagCard({ subject, histories }: { subject: Subject; histories: C
               />
             ))}
           </div>
-          <Chart times={times} complete={complete} lines={lines} show={formatLatency} least={0.01} />
+          <Chart
+            times={times}
+            complete={complete}
+            lines={lines}
+            show={formatLatency}
+            least={0.01}
+            kept={kept}
+          />
           {consumers.some(({ sampled }) => sampled) && (
             <small>Where the producer is in another trace, this is an estimate from a sample.</small>
           )}

@@ -3,6 +3,7 @@ import { useMemo } from 'preact/hooks';
 import { Chart, type Marker } from '../chart/chart.tsx';
 import { alignEarlier } from '../chart/options.tsx';
 import { KeepButtons } from '../documents/keep.tsx';
+import { errorsQuery } from '../documents/queries.ts';
 import { formatLatency, formatMillis } from '../map/format.ts';
 import { errorRateOf, isFailing } from '../map/graph.ts';
 import { FORMATS } from '../search/metrics.ts';
@@ -56,7 +57,10 @@ export function Overview({ subject, histories, markers = [] }: Props) {
     );
   const { q, environment, namespace } = figureOf(subject, subject.filter);
   const keep = (view: 'rate' | 'errors' | 'latency') => (
-    <KeepButtons query={chartQuery(q, view, [])} scope={{ environment, namespace }} />
+    <KeepButtons
+      {...(view === 'errors' ? errorsQuery(q) : { query: chartQuery(q, view, []) })}
+      scope={{ environment, namespace }}
+    />
   );
   return (
     <>

@@ -1,12 +1,14 @@
 // A release beside its predecessor, per operation.
-import type { ComparedRelease, VersionStats } from '../generated/api.ts';
+import type { ComparedRelease, ComparedUsage, VersionStats, VersionUsage } from '../generated/api.ts';
 import { formatMillis } from '../map/format.ts';
 import { errorRateOf } from '../map/graph.ts';
-import { change, figureHref, place } from '../route.ts';
+import { change, figureHref, href, place } from '../route.ts';
+import { scopeOf } from '../scope.ts';
 import { Badge, Card } from '../shell/components.tsx';
 import { Table } from '../shell/table.tsx';
 import { percent, short } from '../time.ts';
 import { Since } from '../when.tsx';
+import { formatCost } from './llm-usage.tsx';
 import { badgeOf } from './releases.ts';
 import { useRowLimit } from './table.tsx';
 
@@ -38,8 +40,26 @@ function ErrorChange({ from, to, isWorse }: { from: VersionStats; to: VersionSta
   );
 }
 
+function UsageChange({ usage, isWorse }: { usage: ComparedUsage; isWorse: boolean }) {
+  const tokens = ({ tokens, requests }: VersionUsage) => (requests > 0 ? short(tokens / requests) : '–');
+  const cost = ({ cost, requests }: VersionUsage) => formatCost(cost && cost / requests);
+  const tone = isWorse ? 'warn' : '';
+  return (
+    <p class="service-none">
+      Tokens per request: <Change from={tokens(usage.old)} to={tokens(usage.new)} tone={tone} />. Cost per
+      request: <Change from={cost(usage.old)} to={cost(usage.new)} tone={tone} />
+    </p>
+  );
+}
+
 /** `releases` come newest first. */
-export function ReleaseCard({ releases }: { releases: ComparedRelease[] }) {
+export function ReleaseCard({
+  releases,
+  linksToCheck,
+}: {
+  releases: ComparedRelease[];
+  linksToCheck?: boolean;
+}) {
   const release = releases.find(each => labelOf(each) === place.value.query.get('release')) ?? releases[0];
   const [operations, more] = useRowLimit(release?.operations ?? []);
   if (!release) return null;
@@ -56,6 +76,17 @@ export function ReleaseCard({ releases }: { releases: ComparedRelease[] }) {
       ))}
     </select>
   );
+  const check = href('release-check', {
+    service: release.service,
+    version: release.version,
+    ...scopeOf(release),
+  });
+  const actions = (
+    <>
+      {picker}
+      {linksToCheck && <a href={check}>Check this release</a>}
+    </>
+  );
   const hint = (
     <>
       <Badge tone={tone}>{label}</Badge> since <Since time={since} />, now {percent(share)} of the traffic
@@ -63,7 +94,10 @@ export function ReleaseCard({ releases }: { releases: ComparedRelease[] }) {
     </>
   );
   return (
-    <Card title={`Release ${labelOf(release)}`} hint={hint} actions={picker} flush>
+    <Card title={`Release ${labelOf(release)}`} hint={hint} actions={actions} flush>
+      {release.llm_usage && (
+        <UsageChange usage={release.llm_usage} isWorse={release.verdict === 'more_tokens'} />
+      )}
       {operations.length > 0 && (
         <Table
           class="service-table service-release"

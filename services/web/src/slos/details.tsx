@@ -1,6 +1,7 @@
 // One SLO: its budget and burn rate over time, and the incidents that spent the budget.
 import { useMemo } from 'preact/hooks';
 import { Chart } from '../chart/chart.tsx';
+import { sloQueries } from '../documents/queries.ts';
 import { Versions } from '../documents/versions.tsx';
 import type { SloReport } from '../generated/api.ts';
 import { loadIncidents } from '../incidents/incident.ts';
@@ -87,7 +88,7 @@ export function SloDetails({ slo }: { slo: SloReport }) {
       <Card title="Over time" actions={<a href={sloHref(slo, wholeWindow(slo))}>Show all {period}</a>}>
         {history.error && <Failure error={history.error} />}
         {history.value ? (
-          <HistoryCharts history={history.value} />
+          <HistoryCharts history={history.value} slo={isEditing ? undefined : slo} />
         ) : (
           history.loading && <Skeleton height={340} />
         )}
@@ -97,7 +98,9 @@ export function SloDetails({ slo }: { slo: SloReport }) {
   );
 }
 
-function HistoryCharts({ history }: { history: SloHistory }) {
+/** Without `slo`, the charts have no *Save*, which would be taken for that of the editor. */
+function HistoryCharts({ history, slo }: { history: SloHistory; slo: SloReport | undefined }) {
+  const kept = slo && sloQueries(slo);
   const { times, budgetLeft, burnRates, burnWindow, warnings } = history;
   const { budget, burn } = useMemo(() => {
     const left = budgetLeft.map(share => Math.max(0, share));
@@ -109,13 +112,21 @@ function HistoryCharts({ history }: { history: SloHistory }) {
   return (
     <>
       {warnings.length > 0 && <p class="notice">{warnings.join('; ')}</p>}
-      <Chart title="Error budget left" times={times} lines={budget} show={percent} least={1} />
+      <Chart
+        title="Error budget left"
+        times={times}
+        lines={budget}
+        show={percent}
+        least={1}
+        kept={kept?.budget}
+      />
       <Chart
         title={`Burn rate over ${burnWindow}`}
         times={times}
         lines={burn}
         show={formatBurnRate}
         least={2}
+        kept={kept?.burn}
         baseline={{ value: 1, label: 'sustainable' }}
       />
     </>
