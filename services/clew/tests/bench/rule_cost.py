@@ -20,7 +20,7 @@ from json_requests import send
 from watch_cost import INGEST_PHASES, SHARE_MAX, SPANS, cpu_seconds
 
 EVALUATIONS = "clew_querier_alert_rule_evaluations_total"
-FAILED_EVALUATIONS = EVALUATIONS + '{outcome="failed"}'
+FAILED_EVALUATIONS = EVALUATIONS + '{result="failed"}'
 # Rules are due 20 seconds after the end of a minute, and the notifier looks for them every ten.
 PAUSE_SECOND, DUE_SECOND = 16, 19.5
 POLL_SECONDS = 0.25
