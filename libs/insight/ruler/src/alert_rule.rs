@@ -10,11 +10,15 @@ mod preview;
 mod rule_states;
 mod state;
 
+use std::sync::Arc;
+
 use clew_api::alert_rules::AlertRuleReport;
 use clew_catalog::DocumentKind;
+use clew_coordinator::SharedRollups;
 use clew_model::TenantId;
 use clew_proto::metastore::v1::StoredDocument;
 use clew_runtime::ServiceError;
+use clew_traceql::conditions::SERVICE_FIELD;
 
 pub use self::definition::AlertRule;
 pub use self::notifier::prometheus_labels;
@@ -22,6 +26,14 @@ pub(crate) use self::rule_states::AlertRuleStates;
 use self::rule_states::RuleKey;
 use crate::documents::ParsedDocuments;
 use crate::ruler::Ruler;
+
+/// Most rules ask the same about another service.
+fn shared_rollups(rules: &ParsedDocuments<AlertRule>) -> Arc<SharedRollups> {
+    let fields = [SERVICE_FIELD.to_owned()];
+    SharedRollups::new(rules.iter().filter_map(|((tenant, _), rule)| {
+        Some((tenant.clone(), Arc::clone(rule.as_ref()?.required_text(&fields)?)))
+    }))
+}
 
 impl Ruler {
     async fn load_alert_rules(&self) -> Result<ParsedDocuments<AlertRule>, ServiceError> {
@@ -45,10 +57,11 @@ impl Ruler {
         name: Option<&str>,
     ) -> Result<Vec<AlertRuleReport>, ServiceError> {
         let deadline = self.deps.clock.monotonic() + self.coordinator.query_timeout() / 2;
-        let mut reports = Vec::new();
-        for (key, rule) in self.alert_rules.quickest_first(&self.load_alert_rules().await?) {
+        let (rules, mut reports) = (self.load_alert_rules().await?, Vec::new());
+        let shared = name.map_or_else(|| shared_rollups(&rules), |_| SharedRollups::new([]));
+        for (key, rule) in self.alert_rules.quickest_first(&rules) {
             if key.0 == *tenant && name.is_none_or(|name| name == key.1) {
-                let state = Box::pin(self.update_rule(&key, &rule, deadline)).await;
+                let state = shared.scope(Box::pin(self.update_rule(&key, &rule, deadline))).await;
                 reports.push(state.to_report(&key.1, &rule));
             }
         }

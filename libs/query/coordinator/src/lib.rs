@@ -67,6 +67,7 @@ pub use lease::TaskLease;
 pub use partial::missing::{ESTIMATED, EXPIRED, MissingSources, PartialResult, THINNED};
 pub use partial::quarantine::DamageReporter;
 pub use progress::{ProgressUpdate, SearchProgress, SeriesProgress};
+pub use queries::metrics::shared_rollups::SharedRollups;
 pub use queries::metrics::{MetricsOutput, SpanCountQuery};
 pub use queries::rollups::{PEER_LOOKBACK, TenantRollups};
 pub use queries::search::{QueryExplanation, SearchResult, SearchTimeLimit, search_metrics};

@@ -18,9 +18,9 @@ use clew_traceql::conditions::{NAMESPACE_FIELD, SERVICE_FIELD, environment_field
 use futures::StreamExt as _;
 use serde_json::{Value, json};
 
-use super::RuleKey;
 use super::definition::{AlertRule, NIL_LABEL};
 use super::state::{RuleState, SeriesId};
+use super::{RuleKey, shared_rollups};
 use crate::config::RulerConfig;
 use crate::notify::alert::{AlertLabels, complete_labels};
 use crate::notify::alert_senders::{AlertSource, EvaluationGaps, FiringAlert};
@@ -76,9 +76,9 @@ async fn send_round(ruler: &Ruler, dispatcher: &mut AlertDispatcher<'_>) {
         ruler.alert_rules.documents.last()
     });
     let deadline = ruler.deps.clock.monotonic() + EVALUATION_TIME;
-    let mut updates = Vec::new();
+    let (shared, mut updates) = (shared_rollups(&rules), Vec::new());
     for (key, rule) in ruler.alert_rules.quickest_first(&rules) {
-        updates.push(update_rule(ruler, key, rule, deadline));
+        updates.push(shared.scope(update_rule(ruler, key, rule, deadline)));
     }
     let mut updated = futures::stream::iter(updates).buffer_unordered(CONCURRENT_RULES);
     let mut firing = BTreeMap::<TenantId, Vec<FiringAlert>>::new();
@@ -91,6 +91,9 @@ async fn send_round(ruler: &Ruler, dispatcher: &mut AlertDispatcher<'_>) {
             gaps.rules.insert((tenant, name));
         }
     }
+    // Their memory is not held while receivers are called.
+    drop(updated);
+    drop(shared);
     dispatcher.retain_tenants(|tenant| firing.contains_key(tenant));
     for (tenant, alerts) in firing {
         Box::pin(dispatcher.set_firing(tenant, alerts)).await;

@@ -41,16 +41,16 @@ impl MetricsScan<'_> {
         }
         let (scope, mut of_rollups) = (scope.with_range(plan.range()), MissingSources::default());
         let ((rollups, nanos), exemplars) = futures::join!(
-            context.timed(RollupReader { store, scope }.read(&plan, &mut of_rollups)),
+            context.timed(RollupReader { store, scope }.read_shared(&plan, &mut of_rollups)),
             self.sample_exemplars(scope, EXEMPLAR_SOURCES)
         );
-        let (rollups, _reservation) = match rollups {
+        let rollups = match rollups {
             // Spans are grouped as they are counted, which may take less memory.
             Err(ReadError::Failed(error)) if is_too_large(&error) => return Ok(None),
             rollups => rollups?,
         };
-        let (metrics_plan, inspected) = (self.plan.clone(), rollups.inspected);
-        let count = move || PartialMetrics::from_rollup(&rollups.rollup, &metrics_plan);
+        let (metrics_plan, inspected) = (self.plan.clone(), rollups.0.inspected);
+        let count = move || PartialMetrics::from_rollup(&rollups.0.rollup, &metrics_plan);
         let Some(mut partial) = context.compute(count).await?? else {
             return Ok(None);
         };
