@@ -186,7 +186,7 @@ fn more_tokens_are_a_ticket_of_their_own_until_the_version_is_gone() {
     assert_eq!(watched.run_until(40).fail_over().summary(), ["service-0 5..", "service-0 10..15"]);
     assert_eq!(watched.run_until(90).summary(), ["service-0 5..50", "service-0 10..15"]);
     assert_eq!(watched.events(), [(Opened, 6), (Ended, 56)]);
-    assert_eq!(watched.page_minutes(), []);
+    assert!(watched.page_minutes().is_empty());
 }
 
 #[test]

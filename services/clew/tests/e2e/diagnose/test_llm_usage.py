@@ -31,7 +31,8 @@ CASES: dict[str, tuple[list[Tree], list[tuple[str | None, int, float | None]]]] 
         [("app", usage(100, 1, **{"operation.cost": 0.25}), [("proxy", usage(100, 1, **{COST: 0.0}), [])])],
         [("small", 100, 0.25)]),
     "a cost only in the sum": (
-        [("app", usage(298, 2, **{COST: 3.0}) | AGENT, [("app", usage(99, 1), []), ("app", usage(199, 1, "large"), [])])],
+        [("app", usage(298, 2, **{COST: 3.0}) | AGENT,
+          [("app", usage(99, 1), []), ("app", usage(199, 1, "large"), [])])],
         [("large", 199, 2.0), ("small", 99, 1.0)]),
     "a refusal, a paid failure and a fallback": (
         [("app", usage(100, 9), [("proxy", usage(0, 0, status=ERROR), []),
