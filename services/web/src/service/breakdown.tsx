@@ -9,8 +9,9 @@ import { change, figureHref, place } from '../route.ts';
 import { Button, Card } from '../shell/components.tsx';
 import { exactCount, formatRate } from '../time.ts';
 import { allOf } from '../traceql/syntax.ts';
+import { ErrorRate } from './error-rate.tsx';
 import { figureOf, type Subject } from './subject.ts';
-import { ErrorRate, useRowLimit } from './table.tsx';
+import { useRowLimit } from './table.tsx';
 
 export interface Group {
   key: string;

@@ -3,10 +3,9 @@ import { useSignal } from '@preact/signals';
 import type { ComponentChildren } from 'preact';
 import type { Incomplete } from '../api.ts';
 import type { Loaded } from '../load.ts';
-import { errorRateOf } from '../map/graph.ts';
 import { Button, Skeleton } from '../shell/components.tsx';
 import { Failure, Lacking } from '../shell/notices.tsx';
-import { exactCount, percent } from '../time.ts';
+import { exactCount } from '../time.ts';
 
 const FIRST_ROWS = 8;
 const MORE_ROWS = 50;
@@ -26,21 +25,6 @@ export function useRowLimit<T>(rows: T[], firstRows = FIRST_ROWS): [T[], Compone
     </Button>
   );
   return [rows.slice(0, limit.value), button];
-}
-
-export function ErrorRate({
-  of,
-  isFailing,
-}: {
-  of: { requests: number; failures: number };
-  isFailing: boolean;
-}) {
-  const tone = of.failures === 0 ? 'faint' : isFailing ? 'bad' : '';
-  return (
-    <span class={tone} title={`${exactCount(of.failures)} of ${exactCount(of.requests)} failed`}>
-      {percent(errorRateOf(of))}
-    </span>
-  );
 }
 
 /** What a card says while it loads, if that fails or is incomplete, and `none` if there is nothing to show. */

@@ -20,8 +20,9 @@ import { Raw } from './raw.tsx';
 import { RootServiceLink } from './service-link.tsx';
 import { asViewed, SkewNotice } from './skew-notice.tsx';
 import { Statistics } from './statistics.tsx';
-import { callsIn, TraceSummary, TraceTokens } from './summary.tsx';
+import { TraceSummary } from './summary.tsx';
 import { Timeline, TimelineControls } from './timeline.tsx';
+import { callsIn, TraceTokens } from './tokens.tsx';
 import { viewOf } from './view.ts';
 
 const TABS = ['timeline', 'logs', 'statistics', 'links', 'json'] as const;
