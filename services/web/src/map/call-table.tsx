@@ -3,7 +3,8 @@
 import type { ServiceEdge } from '../generated/api.ts';
 import { useRange } from '../load.ts';
 import { environment, figureHref } from '../route.ts';
-import { ErrorRate, useRowLimit } from '../service/table.tsx';
+import { ErrorRate } from '../service/error-rate.tsx';
+import { useRowLimit } from '../service/table.tsx';
 import { Badge } from '../shell/components.tsx';
 import { exactCount, formatRate } from '../time.ts';
 import { innermostCalls } from '../traceql/syntax.ts';

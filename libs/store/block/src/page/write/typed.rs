@@ -102,7 +102,7 @@ impl TypedEncoder {
         let pages = self.encode_sample(shapes, dictionary);
         // zstd would take a dictionary that begins with its magic number for one of its own.
         let dictionary = |stream: fn(&PageStreams) -> &[u8], length| {
-            let sample = pages.iter().flat_map(|page| stream(page)).take(length);
+            let sample = pages.iter().flat_map(&stream).take(length);
             Vec::from_iter([&0].into_iter().chain(sample).copied())
         };
         self.common = [
