@@ -1,1 +1,0 @@
-import{m as s,n as e,w as n,xa as t}from"./chunk-C46QT5ZC.js";var o=s(void 0);async function p(){o.value=await t("api/session",{},{tenant:""}).catch(()=>{})}var l=e(()=>n.value||o.value?.logs_url||""),m=e(()=>o.value?.link_patterns??[]);export{o as a,p as b,l as c,m as d};

@@ -1,1 +1,0 @@
-import{c as t}from"./chunk-2NRECPSR.js";function o({class:s,columns:n,children:r}){let a=n.map(e=>typeof e=="string"?[e]:e);return t("table",{class:s,children:[t("thead",{children:t("tr",{children:a.map(([e,l])=>t("th",{class:l,children:e||null},e))})}),t("tbody",{children:r})]})}export{o as a};

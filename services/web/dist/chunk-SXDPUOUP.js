@@ -1,1 +1,0 @@
-import{Ca as o,Da as s}from"./chunk-C46QT5ZC.js";function l(e,r,t){let a={...e,...s(r),releases_only:!0};return o("api/changes",a,r,t)}var n={slower:"warn",more_errors:"bad",faster:"good",fewer_errors:"good"};function i({verdict:e,verdict_text:r}){return[n[e]??"neutral",r||e]}export{l as a,i as b};

@@ -1,1 +1,0 @@
-import{xa as t}from"./chunk-C46QT5ZC.js";var e=(n,i)=>`api/pins/${n}s/${encodeURIComponent(i)}`;async function r(n,i){if(confirm(`Unpin this ${n}? What only the pin has kept is deleted.`))return t(e(n,i),{},{method:"DELETE"})}export{e as a,r as b};
