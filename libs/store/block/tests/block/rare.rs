@@ -205,6 +205,8 @@ fn long_text(n: u64) -> String {
 
 const LONG_TEXTS: u64 = 3_000;
 
+type TextTest<'a> = &'a dyn Fn(&str) -> bool;
+
 fn long_texts_table() -> SpanTable {
     let span = |n| TestSpan {
         attributes: vec![("db.statement".to_owned(), AttributeValue::Text(long_text(n)))],
@@ -220,7 +222,7 @@ fn lookups_of_rare_long_texts_lose_nothing() {
     let (table, field, wanted) = (long_texts_table(), attribute("db.statement"), long_text(1_234));
     let pattern = regex::Regex::new(&format!("^(?s:.*{}.*)$", text_value(1_234))).unwrap();
     let above = StringRange(Bound::Excluded(wanted.as_str().into()), Bound::Unbounded);
-    let cases: [(ValuePredicate, &dyn Fn(&str) -> bool); 7] = [
+    let cases: [(ValuePredicate, TextTest<'_>); 7] = [
         (text(&wanted), &|it| it == wanted),
         (text(&long_text(0)), &|it| it.contains("common")),
         (text(&long_text(LONG_TEXTS + 1)), &|_| false),

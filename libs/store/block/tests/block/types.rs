@@ -156,7 +156,7 @@ fn events_near_each_other_or_the_end_take_few_bytes() {
         for time in [first, first + random(2, 100), end - random(3, 100)] {
             span.event(time, "step", NO_ATTRIBUTES);
         }
-        if number % 100 == 0 {
+        if number.is_multiple_of(100) {
             for time in [0, start - 5, end + 5, u64::MAX] {
                 span.event(time, "outside", NO_ATTRIBUTES);
             }
