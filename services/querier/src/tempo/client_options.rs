@@ -59,6 +59,7 @@ impl ResponseFields {
     pub(crate) fn restrict_search(self, response: &mut SearchResponse) {
         if self == ResponseFields::Tempo {
             response.traces.iter_mut().for_each(|trace| trace.weight = 0);
+            response.message.clear();
             response.next_cursor.clear();
             response.searched_after_unix_nano = 0;
             self.restrict_values(&mut response.traces);

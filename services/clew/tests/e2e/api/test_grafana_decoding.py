@@ -24,6 +24,7 @@ def decode_every_route(server, headers):
         ("/api/search", {"q": "{}"}, "SearchResponse", "traces"),
         ("/api/search", {"q": "{} | select(.text, .whole, .ratio, .flag)", "explain": 1}, "SearchResponse", "traces"),
         ("/api/search", {"q": "{} | by(name) | avg(duration) > 0"}, "SearchResponse", "traces"),
+        ("/api/search", {"q": "{} | sum(span.gen_ai.usage.input_tokens) > 0"}, "SearchResponse", "metrics"),
         ("/api/search", {"tags": "service.name=shop"}, "SearchResponse", "traces"),
         ("/api/search/tags", {}, "SearchTagsResponse", "tagNames"),
         ("/api/v2/search/tags", {"q": "{} >> {}"}, "SearchTagsV2Response", "scopes"),
