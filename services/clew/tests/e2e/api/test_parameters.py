@@ -192,5 +192,6 @@ def test_commands_that_send_otlp_name_their_port(server, trace_file):
 def test_help_lists_the_commands_in_groups(flag):
     sections = dict(re.findall(r"^(\w.*):\n((?:  .*\n)+)", run_clew(flag).stdout, re.MULTILINE))
     listed = re.findall(r"^  (\S+) +\w", sections["Investigate"], re.MULTILINE)
-    assert listed == ["incidents", "mute", "receivers", "diagnose", "operations", "errors", "changes", "slo"]
+    assert listed == ["incidents", "mute", "receivers", "diagnose", "operations", "errors", "changes", "llm-usage",
+                      "slo"]
     assert "--version" in sections["Options"] and "Commands" not in sections

@@ -26,6 +26,7 @@ WE_ACCEPT = {
     "pipelines as scalars": r"\| (count|avg|min|max|sum)\((duration)?\)\)",
     "hints that it does not list": r"with *\(",
     "quantiles": r"quantile_over_time",
+    "Clew's computed fields": r"\b(json|pattern)\(|genai:",
 }
 WE_REFUSE = {
     "integers that do not fit": r"\d{19,}",
