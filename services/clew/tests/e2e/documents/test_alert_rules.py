@@ -68,6 +68,28 @@ def test_every_series_has_examples_of_its_own(server: Clew) -> None:
             code: [trace] for code, trace in traces.items()}, name
 
 
+def test_rules_about_different_services_share_one_read(clew: Start) -> None:
+    server = clew("querier.incidents.enabled=false")
+    hour, failures = Hour(server), {f"shop-{count}": count for count in range(1, 13)}
+    for service, count in failures.items():
+        for _ in range(count):
+            hour.add(service, minute=55, status=2)
+    hour.send()
+    server.flush()
+
+    def evaluate(threshold: int) -> dict[str, list[float]]:
+        for service in failures:
+            put(server, service, f'{{ resource.service.name = "{service}" }} | count_over_time() > {threshold}')
+        rules = server.get_json("/api/alert-rules")["rules"]
+        return {rule["name"]: [alert["value"] for alert in rule["alerts"]] for rule in rules}
+
+    before = server.metric("clew_querier_blocks_total")
+    assert evaluate(100) == {service: [] for service in failures}
+    # A second read is needed if the minute changes meanwhile.
+    assert 1 <= server.metric("clew_querier_blocks_total") - before <= 2
+    assert evaluate(0) == {service: [count] for service, count in failures.items()}
+
+
 def test_a_rule_has_at_most_100_alerts(server: Clew) -> None:
     hour = Hour(server)
     for region in range(101):
