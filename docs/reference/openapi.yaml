@@ -5330,7 +5330,7 @@ components:
         tokens: {"type":"integer","format":"int64","minimum":0,"description":"Both together, and those of calls that only report a total."}
         cost: {"type":["number","null"],"format":"double","description":"The sum of what the senders report, in their currency. Null if no call has a cost."}
         calls_without_cost: {"type":"integer","format":"int64","minimum":0}
-        requests: {"type":"integer","format":"int64","minimum":0,"description":"Its requests that called a model. If it has none, each call counts as one."}
+        requests: {"type":"integer","format":"int64","minimum":0,"description":"The number of requests that called a model. If there are none, the number of calls."}
         call_tokens_max: {"type":"integer","format":"int64","minimum":0,"description":"The tokens of its largest call."}
       required: ["calls","input_tokens","output_tokens","tokens","cost","calls_without_cost","requests","call_tokens_max"]
       description: "What a version has used, in up to an hour of the time in which it is compared."

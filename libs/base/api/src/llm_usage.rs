@@ -78,7 +78,7 @@ pub struct LlmUsage {
 pub struct VersionUsage {
     #[serde(flatten)]
     pub usage: LlmUsage,
-    /// Its requests that called a model. If it has none, each call counts as one.
+    /// The number of requests that called a model. If there are none, the number of calls.
     pub requests: u64,
     /// The tokens of its largest call.
     pub call_tokens_max: u64,

@@ -98,7 +98,7 @@ impl<'de> Visitor<'de> for PathSelector<'_> {
         Ok(())
     }
 
-    /// Without a position, the path is followed in every element.
+    /// Unless the path names an index, it is applied to every element.
     fn visit_seq<A: SeqAccess<'de>>(mut self, mut elements: A) -> Result<(), A::Error> {
         let (first, rest) = self.path.split_once('.').unwrap_or((self.path, ""));
         let (wanted, whole) = (first.parse::<usize>().ok(), self.path);

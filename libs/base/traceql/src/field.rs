@@ -329,7 +329,7 @@ impl FieldRef {
     }
 
     /// The scoped fields to try, in order: span and resource for an unscoped attribute, and none
-    /// for fields of other spans. For a function, they are those of its argument.
+    /// for fields of other spans. A function has the fields of its argument.
     pub fn fields(&self) -> SmallVec<ScopedField, 2> {
         match self {
             FieldRef::Attribute { parent: true, .. }

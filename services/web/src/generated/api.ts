@@ -3765,7 +3765,7 @@ export type VersionStats = { requests: number, errors: number, p50_ms: number | 
  */
 export type VersionUsage = {
 /**
- * Its requests that called a model. If it has none, each call counts as one.
+ * The number of requests that called a model. If there are none, the number of calls.
  */
 requests: number,
 /**

@@ -21,7 +21,7 @@ const STATUSES: u8 = 3;
 /// The usual size of a row's decoded columns.
 const DECODED_ROW_BYTES: usize = 5;
 
-/// One of the columns, in the order of formats 2 and 3.
+/// A column that is stored with the calls. Formats 2 and 3 store these separately, in this order.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum CallColumn {
     Resources,

@@ -60,8 +60,8 @@ impl TypedEncoder {
         }
     }
 
-    /// Takes the next page. It leaves an empty one, or the same for reuse. Returns nothing for a page of
-    /// the sample.
+    /// Takes the rows of `open`, which the caller may then reuse. Returns no ordinals while the page is
+    /// held back as part of the sample.
     pub(super) fn add(
         &mut self,
         open: &mut OpenPage,
