@@ -97,7 +97,14 @@ impl Compactor {
                 stop.run_until_stopped(worker.metrics.follow_deletions(worker.topology.clone()))
                     .await;
             };
-            futures::join!(join_all(jobs), worker.sweep(stop.clone()), indexes, deletions);
+            let payloads = stop.run_until_stopped(worker.sweep_payloads(&worker.node));
+            futures::join!(
+                join_all(jobs),
+                worker.sweep(stop.clone()),
+                indexes,
+                deletions,
+                payloads
+            );
         })
     }
 }

@@ -25,6 +25,7 @@ mod metrics;
 mod orphan_logs;
 mod output;
 mod pages;
+mod payloads;
 mod retried_spans;
 mod rollup_accumulator;
 mod rollups;

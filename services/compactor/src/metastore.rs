@@ -10,6 +10,7 @@ use clew_proto::metastore::v1::cluster_service_client::ClusterServiceClient;
 use clew_proto::metastore::v1::compaction_service_client::CompactionServiceClient;
 use clew_proto::metastore::v1::{
     CheckRequest, CheckResponse, GarbageRequest, LeaseRequest, LeaseResponse, StatusRequest,
+    StatusResponse,
 };
 use clew_runtime::Clock;
 
@@ -47,9 +48,18 @@ impl CompactionClient {
 
     /// The names of the nodes in the topology whose heartbeats have ceased.
     pub(crate) async fn stopped_nodes(&self) -> Result<BTreeSet<String>, CompactorError> {
+        let nodes = self.status().await?.nodes.into_iter();
+        Ok(nodes.filter(|of| !of.alive).map(|of| of.node).collect())
+    }
+
+    /// Whether the catalog was restored, and nobody has confirmed yet that it is complete.
+    pub(crate) async fn is_retention_paused(&self) -> Result<bool, CompactorError> {
+        Ok(self.status().await?.retention_paused_unix_nanos.is_some())
+    }
+
+    async fn status(&self) -> Result<StatusResponse, CompactorError> {
         let mut client = self.cluster.clone();
-        let status = self.catalog.call(Box::pin(client.status(StatusRequest {}))).await?;
-        Ok(status.nodes.into_iter().filter(|of| !of.alive).map(|of| of.node).collect())
+        Ok(self.catalog.call(Box::pin(client.status(StatusRequest {}))).await?)
     }
 
     pub(crate) async fn lease(

@@ -112,9 +112,9 @@ impl CompactionWorker {
         let is_due = |of: &IndexedShard| of.confirmed < revision && of.erased >= revision;
         let mut due = BTreeMap::from_iter(indexer.shards.iter_mut().filter(|(_, of)| is_due(of)));
         let first = self.topology.borrow().shards.keys().next().copied();
-        // The objects of failed flushes and jobs have spans, too. One compactor lists them all.
+        // Payloads, and the objects of failed flushes and jobs, have spans, too. One compactor lists them all.
         if let Some(first) = first.filter(|first| due.contains_key(first))
-            && !self.collect_orphans().await?
+            && !(Box::pin(self.erase_payloads(revision)).await? && self.collect_orphans().await?)
         {
             due.remove(&first);
         }

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use clew_catalog::{ConfirmDeleted, EvidenceKey, ForgetEvidence, ObjectKey};
+use clew_catalog::{ConfirmDeleted, EvidenceKey, ForgetEvidence, ObjectKey, PayloadKey};
 use clew_runtime::StopToken;
 use futures::{StreamExt, TryStreamExt, stream};
 
@@ -13,8 +13,8 @@ use crate::{CompactorError, crash_point};
 /// The number of dead objects that are deleted per confirmation to the catalog.
 const DELETE_BATCH_SIZE: u32 = 256;
 
-/// Objects that are deleted at the same time.
-const DELETES_AT_ONCE: usize = 8;
+/// Objects that are deleted at the same time. Each distributor uploads several payloads a second.
+const DELETES_AT_ONCE: usize = 32;
 
 /// The number of listed objects per liveness request to the metastore.
 const CHECK_BATCH_SIZE: usize = 2_000;
@@ -67,7 +67,7 @@ impl CompactionWorker {
     }
 
     /// Deletes objects, and returns those for which it succeeded.
-    async fn delete(&self, mut keys: Vec<String>, reason: &'static str) -> Vec<String> {
+    pub(crate) async fn delete(&self, mut keys: Vec<String>, reason: &'static str) -> Vec<String> {
         keys.retain(|key| is_own_object(key));
         let mut deletes = Vec::new();
         for key in keys {
@@ -136,5 +136,7 @@ impl CompactionWorker {
 }
 
 fn is_own_object(name: &str) -> bool {
-    ObjectKey::parse(name).is_ok() || EvidenceKey::parse(name).is_some()
+    ObjectKey::parse(name).is_ok()
+        || EvidenceKey::parse(name).is_some()
+        || PayloadKey::parse(name).is_some()
 }

@@ -136,6 +136,13 @@ impl AdmissionController {
         Ok(permit)
     }
 
+    /// Whether half of the requests or of the memory is taken.
+    pub(crate) fn is_half_full(&self) -> bool {
+        let used = self.used.lock();
+        2 * used.requests > self.limits.requests_max as u64
+            || 2 * used.bytes() > self.limits.bytes_max
+    }
+
     fn permit(
         self: &Arc<Self>,
         connection: Option<ConnectionId>,

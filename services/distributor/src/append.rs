@@ -6,9 +6,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clew_model::ErrorKind;
-use clew_proto::TYPE_EPOCH_ENDED;
 use clew_proto::shard::v1::shard_service_client::ShardServiceClient;
 use clew_proto::shard::v1::{AppendFailure, AppendRequest, append_outcome};
+use clew_proto::{PAYLOAD_FENCED, PAYLOAD_UNREADABLE, TYPE_EPOCH_ENDED};
 use clew_runtime::{CpuPhase, ServiceError};
 use futures::future::join_all;
 use tokio::sync::oneshot;
@@ -80,9 +80,6 @@ impl PartOutcomes {
 /// Appends requests of one tenant and signal, in a task of its own, so that none depends on
 /// another's.
 pub(crate) fn start_append(ingest: &Arc<IngestContext>, requests: Vec<PendingRequest>) {
-    if requests.len() > 1 {
-        ingest.metrics.combined_requests.inc_by(requests.len() as u64);
-    }
     spawn_append(ingest, requests, CarriedDefinitions::New);
 }
 
@@ -91,14 +88,21 @@ fn spawn_append(
     requests: Vec<PendingRequest>,
     carried: CarriedDefinitions,
 ) {
-    ingest.deps.tasks.spawn(append_requests(ingest.clone(), requests, carried));
+    let context = ingest.clone();
+    ingest.deps.tasks.spawn(async move {
+        append_packed(&context, pack(&context, requests, carried).await).await;
+    });
 }
 
-async fn append_requests(
-    ingest: Arc<IngestContext>,
+/// Packs requests of one tenant and signal.
+pub(crate) async fn pack(
+    ingest: &Arc<IngestContext>,
     requests: Vec<PendingRequest>,
     carried: CarriedDefinitions,
-) {
+) -> Vec<PackedBatch> {
+    if requests.len() > 1 && carried == CarriedDefinitions::New {
+        ingest.metrics.combined_requests.inc_by(requests.len() as u64);
+    }
     let context = ingest.clone();
     let pack = move || {
         let _cpu = context.deps.cpu.measure(CpuPhase::Receive);
@@ -111,21 +115,32 @@ async fn append_requests(
         pack_requests(requests, &options)
     };
     // If packing panics, the channels of the parts close, which fails their requests.
-    let Ok(batches) = ingest.deps.tasks.compute(pack).await else { return };
-    join_all(group_by_node(batches).into_iter().map(|call| append_batches(&ingest, call))).await;
-}
-
-/// Appends batches for shards that one node leads.
-async fn append_batches(ingest: &Arc<IngestContext>, batches: Vec<PackedBatch>) {
-    let Some(leader) = batches.first().map(|packed| packed.leader.clone()) else { return };
+    let batches = ingest.deps.tasks.compute(pack).await.unwrap_or_default();
+    ingest.record_packed(batches.iter().map(PackedBatch::bytes).sum());
     ingest
         .metrics
         .fallback_batches
         .inc_by(batches.iter().filter(|it| it.is_fallback()).count() as u64);
     ingest.metrics.batches.inc_by(batches.len() as u64);
+    batches
+}
+
+/// Appends batches, or their references, and reports the outcomes to their requests.
+pub(crate) async fn append_packed(ingest: &Arc<IngestContext>, batches: Vec<PackedBatch>) {
+    let append = async |mut call: Vec<PackedBatch>| {
+        while !call.is_empty() {
+            call = call_leader(ingest, call).await;
+        }
+    };
+    join_all(group_by_node(batches).into_iter().map(append)).await;
+}
+
+/// Appends batches for shards that one node leads. Returns those whose references it has refused, without them.
+async fn call_leader(ingest: &Arc<IngestContext>, batches: Vec<PackedBatch>) -> Vec<PackedBatch> {
+    let Some(leader) = batches.first().map(|packed| packed.leader.clone()) else { return batches };
     let timeout = ingest.append_timeout() / ATTEMPTS;
     let request = AppendRequest {
-        batches: batches.iter().map(|packed| packed.message.clone()).collect(),
+        batches: batches.iter().map(PackedBatch::message).collect(),
         patience_millis: u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX),
     };
     let mut client = ShardServiceClient::new(leader.channel);
@@ -137,8 +152,8 @@ async fn append_batches(ingest: &Arc<IngestContext>, batches: Vec<PackedBatch>) 
         Some(Err(status)) => Err(ServiceError::from(status)),
         None => Err(timeout_error("the leader of the shard does not respond")),
     };
-    let mut refused = Vec::new();
-    for packed in batches {
+    let (mut refused, mut unreferenced, mut unreadable) = (BTreeMap::new(), Vec::new(), None);
+    for mut packed in batches {
         let next = outcomes.as_mut().map(|all| all.next().unwrap_or_default());
         let error = match next.map(|next| next.outcome.map(|outcome| (outcome, next.type_epoch))) {
             Ok(Some((append_outcome::Outcome::Index(_), type_epoch))) => {
@@ -149,7 +164,21 @@ async fn append_batches(ingest: &Arc<IngestContext>, batches: Vec<PackedBatch>) 
                 if failure.reason == TYPE_EPOCH_ENDED =>
             {
                 packed.set_type_epoch(0);
-                refused.extend(packed.into_requests());
+                refused
+                    .entry(packed.batch.tenant.clone())
+                    .or_insert_with(Vec::new)
+                    .extend(packed.into_requests());
+                continue;
+            }
+            Ok(Some((append_outcome::Outcome::Failure(failure), _)))
+                if [PAYLOAD_UNREADABLE, PAYLOAD_FENCED].contains(&&*failure.reason)
+                    && packed.reference.is_some() =>
+            {
+                if failure.reason == PAYLOAD_UNREADABLE {
+                    unreadable = Some(failure.message);
+                }
+                packed.reference = None;
+                unreferenced.push(packed);
                 continue;
             }
             Ok(Some((append_outcome::Outcome::Failure(failure), _))) => {
@@ -167,9 +196,14 @@ async fn append_batches(ingest: &Arc<IngestContext>, batches: Vec<PackedBatch>) 
             });
         }
     }
-    if !refused.is_empty() {
-        spawn_append(ingest, refused, CarriedDefinitions::All);
+    // These are few, and a second payload would double the time to their acknowledgement.
+    for requests in refused.into_values() {
+        spawn_append(ingest, requests, CarriedDefinitions::All);
     }
+    if let Some(error) = unreadable {
+        ingest.record_payload_failure(&error);
+    }
+    unreferenced
 }
 
 /// The batches by the node that leads their shards, in calls of a bounded size.

@@ -18,6 +18,7 @@ use clew_net::http_server::ConnectionId;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
+pub(crate) use self::queue::GROUP_BYTES_MAX;
 use self::queue::{RequestSize, TenantQueue};
 use crate::append::start_append;
 use crate::context::IngestContext;

@@ -61,6 +61,11 @@ pub struct DistributorConfig {
     /// batches. This makes many shards cheaper. A request that arrives alone never waits. 0:
     /// requests are not combined.
     pub linger_max: HumanDuration,
+    /// How batches reach the replicas of their shards: `log` sends them there, and `bucket`
+    /// [uploads them](../design/payloads.md), which saves the traffic between zones but delays
+    /// acknowledgements by about 0.2 s. `auto` uses a remote bucket where that is cheaper. Use `log` if
+    /// the bucket lives in one zone.
+    pub payloads: PayloadMode,
     /// How long the shards may take to acknowledge a request.
     pub append_timeout: HumanDuration,
     /// How long to wait for the election of a leader if a shard has none. Counts towards
@@ -75,6 +80,18 @@ pub struct DistributorConfig {
     pub redaction: RedactionConfig,
     /// The log records of traces.
     pub logs: LogsConfig,
+}
+
+/// How batches reach the replicas of their shards.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum PayloadMode {
+    /// Through a remote bucket, while that is cheaper and holds no sender back.
+    Auto,
+    /// In the entries of the logs.
+    Log,
+    /// Through the bucket, while that works.
+    Bucket,
 }
 
 /// The log records of traces. They count towards none of the rates and none of the memory of spans.
@@ -202,6 +219,7 @@ impl Default for DistributorConfig {
             tenant_burst_spans: 100_000,
             batch_bytes_max: ByteSize::mebi(4),
             linger_max: HumanDuration::millis(200),
+            payloads: PayloadMode::Auto,
             append_timeout: HumanDuration::seconds(10),
             leader_wait: HumanDuration::seconds(6),
             retry_after: HumanDuration::seconds(1),

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use clew_bucket::Bucket;
 use clew_model::TenantId;
 use clew_model::logs::Severity;
 use clew_model::otlp::request::ScannedSpan;
@@ -18,6 +19,7 @@ use crate::config::DistributorConfig;
 use crate::error::PushError;
 use crate::filtered_logs::FilteredLogCounter;
 use crate::metrics::IngestMetrics;
+use crate::payloads::PayloadQueue;
 use crate::plan::{self, NoWritableShard, RequestPart};
 use crate::rate::RateLimiter;
 use crate::redaction::RedactionSource;
@@ -32,6 +34,8 @@ pub(crate) struct IngestContext {
     pub(crate) multitenancy_enabled: bool,
     pub(crate) deps: Deps,
     pub(crate) router: Arc<dyn WriteRouter>,
+    pub(crate) bucket: Bucket,
+    pub(crate) payloads: PayloadQueue,
     pub(crate) metrics: IngestMetrics,
     pub(crate) refusals: RefusalTracker,
     pub(crate) span_rates: RateLimiter,

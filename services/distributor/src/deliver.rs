@@ -68,7 +68,7 @@ impl Delivery {
                 avoid.clear();
             };
             ingest.check_size(&parts)?;
-            // A retry is late already, so it waits for no other request.
+            // A retry is late already, so it waits neither for other requests nor for the bucket.
             let (pending, outcomes) = PendingRequest::new(self.request.clone(), parts);
             start_append(&ingest, vec![pending]);
             failures = outcomes.collect_failures().await?;
@@ -83,7 +83,9 @@ impl Delivery {
     ) -> Result<Vec<PartFailure>, PushError> {
         let parts = std::mem::take(&mut self.parts);
         let (pending, outcomes) = PendingRequest::new(self.request.clone(), parts);
-        let _active = ingest.submit(pending, self.deadline);
+        let _active = ingest
+            .submit_to_bucket(pending, self.deadline)
+            .map_err(|pending| ingest.submit(pending, self.deadline));
         outcomes.collect_failures().await
     }
 

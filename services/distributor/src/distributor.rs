@@ -8,6 +8,7 @@ use axum::extract::{Request, State};
 use axum::response::Response;
 use axum::routing::post;
 use bytes::Bytes;
+use clew_bucket::Bucket;
 use clew_model::TenantId;
 use clew_model::otlp::Signal;
 use clew_proto::metastore::v1::TenantRefusals;
@@ -36,6 +37,8 @@ const DELETION_POLL_INTERVAL: Duration = Duration::from_secs(1);
 pub struct DistributorDeps {
     /// The shard map and the shards' leaders.
     pub router: Arc<dyn WriteRouter>,
+    /// For payloads. Spans are accepted even if it cannot be used.
+    pub bucket: Bucket,
     /// Whether the header `X-Scope-OrgID` names the tenant. Otherwise there is one tenant.
     pub multitenancy_enabled: bool,
 }
@@ -106,6 +109,8 @@ impl DistributorConfig {
             multitenancy_enabled: parts.multitenancy_enabled,
             deps,
             router: parts.router,
+            bucket: parts.bucket,
+            payloads: Default::default(),
             metrics,
             refusals: Default::default(),
             span_rates: RateLimiter::new(RateUnit::Spans),

@@ -12,6 +12,7 @@
 //! - All spans of a trace in a request go to the same shard: its home, or a fallback while the home
 //!   cannot be written to.
 //! - Concurrent requests of a tenant share batches, but each has its own outcome.
+//! - Where that is cheaper, batches go through the bucket, and shards get references to them.
 //! - Bodies, decompressed bytes, nesting, spans, requests and bytes in progress are limited. A
 //!   request that does not fit now is refused at once with a retry hint, never queued.
 //! - Log records take the same path, with memory and rate limits of their own.
@@ -38,6 +39,7 @@ mod logs;
 mod metrics;
 mod misdirected;
 mod pack;
+mod payloads;
 mod pending;
 mod plan;
 mod push;
@@ -56,8 +58,10 @@ mod translator;
 mod uploads;
 mod zipkin;
 
-pub use config::{DistributorBuildError, DistributorConfig, LogsConfig, RedactionConfig};
+pub use config::{
+    DistributorBuildError, DistributorConfig, LogsConfig, PayloadMode, RedactionConfig,
+};
 pub use distributor::{Distributor, DistributorDeps, DistributorHandle};
 pub use push::PushOutcome;
 pub use rate::TenantRates;
-pub use router::{LeaderNode, WriteRouter};
+pub use router::{LeaderNode, ShardLayout, WriteRouter};

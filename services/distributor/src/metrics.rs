@@ -50,6 +50,9 @@ pub(crate) struct IngestMetrics {
     pub(crate) batches: IntCounter,
     /// Requests that were sent together with others.
     pub(crate) combined_requests: IntCounter,
+    pub(crate) payloads: IntCounter,
+    pub(crate) payload_bytes: IntCounter,
+    pub(crate) payload_failures: IntCounter,
 }
 
 /// The counters of one tenant.
@@ -147,6 +150,16 @@ impl IngestMetrics {
             batches: metrics.counter(
                 "clew_distributor_batches_total",
                 "Batches sent to shards. The fewer spans a batch has, the more each of them costs.",
+            ),
+            payloads: metrics.counter(
+                "clew_distributor_payloads_total",
+                "Objects with batches that were uploaded to the bucket.",
+            ),
+            payload_bytes: metrics.counter("clew_distributor_payload_bytes_total", "Bytes of these payloads."),
+            payload_failures: metrics.counter(
+                "clew_distributor_payload_failures_total",
+                "Times that a payload could not be written, or a leader could not read it. The batches then \
+                 go into the logs.",
             ),
             combined_requests: metrics.counter(
                 "clew_distributor_combined_requests_total",

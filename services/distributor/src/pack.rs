@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use clew_model::TenantId;
 use clew_model::otlp::Signal;
-use clew_proto::shard::v1::{Batch, ShardBatch};
+use clew_proto::shard::v1::{Batch, PayloadReference, ShardBatch};
 use clew_runtime::Deps;
 
 use self::order::{NumberedSpan, SpanSorter, received_sizes};
@@ -46,7 +46,10 @@ struct SentDefinitions {
 /// A batch that is ready to send, and the parts whose spans it has.
 pub(crate) struct PackedBatch {
     pub(crate) leader: LeaderNode,
-    pub(crate) message: ShardBatch,
+    pub(crate) shard: u32,
+    pub(crate) batch: Batch,
+    /// Set if the batch is in the bucket, and its leader is to read it there.
+    pub(crate) reference: Option<PayloadReference>,
     /// Each with its request.
     parts: Vec<(Arc<AcceptedRequest>, PendingPart)>,
     definitions: Option<SentDefinitions>,
@@ -59,6 +62,11 @@ impl PackedBatch {
         self.reservation.bytes
     }
 
+    pub(crate) fn message(&self) -> ShardBatch {
+        let batch = self.reference.is_none().then(|| self.batch.clone());
+        ShardBatch { shard: self.shard, batch, reference: self.reference }
+    }
+
     pub(crate) fn is_fallback(&self) -> bool {
         self.parts.iter().any(|(_, pending)| pending.part.fallback)
     }
@@ -66,7 +74,7 @@ impl PackedBatch {
     /// Records for which type epoch the shard keeps the definitions of this batch: 0 for none.
     pub(crate) fn set_type_epoch(&self, epoch: u64) {
         if let Some(SentDefinitions { types, numbers }) = &self.definitions {
-            types.acknowledge(self.message.shard, epoch, numbers);
+            types.acknowledge(self.shard, epoch, numbers);
         }
     }
 
@@ -77,8 +85,8 @@ impl PackedBatch {
 
     /// Frees the batch, so that its parts can be packed again.
     pub(crate) fn into_requests(self) -> impl Iterator<Item = PendingRequest> {
-        let filtered_logs = self.message.batch.and_then(|batch| batch.received_sizes);
-        let filtered_logs = filtered_logs.into_iter().flat_map(|sizes| sizes.filtered_logs);
+        let filtered_logs =
+            self.batch.received_sizes.into_iter().flat_map(|sizes| sizes.filtered_logs);
         self.reservation.request.filtered_logs.lock().extend(filtered_logs);
         self.parts.into_iter().map(|(request, part)| PendingRequest { request, parts: vec![part] })
     }
@@ -137,7 +145,9 @@ pub(crate) fn pack_requests(
         match made {
             Ok((batch, definitions, reservation)) => packed.push(PackedBatch {
                 leader: planned.leader,
-                message: ShardBatch { shard: planned.key.shard, batch: Some(batch) },
+                shard: planned.key.shard,
+                batch,
+                reference: None,
                 parts: parts.collect(),
                 definitions,
                 reservation,

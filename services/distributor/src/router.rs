@@ -17,6 +17,17 @@ pub struct LeaderNode {
     pub channel: Channel,
 }
 
+/// What a distributor has to know to send batches through the bucket.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ShardLayout {
+    /// The latest revision of the catalog that this process has heard of.
+    pub revision: u64,
+    /// The number of zones in which a shard has replicas; 0 if they are unknown.
+    pub zones: u64,
+    /// The number of nodes that lead shards.
+    pub leaders: u64,
+}
+
 /// The distributor's view of the cluster. It is consulted for every request, so it must not do I/O.
 pub trait WriteRouter: Send + Sync + 'static {
     /// The live generations of the shard map. The same generation number means the same shards.
@@ -49,6 +60,9 @@ pub trait WriteRouter: Send + Sync + 'static {
 
     /// Whether all nodes read typed batches.
     fn supports_typed_batches(&self) -> bool;
+
+    /// `None` while some node cannot read payloads.
+    fn shard_layout(&self) -> Option<ShardLayout>;
 
     /// Whether the cluster was created by a release that refused logs.
     fn predates_logs(&self) -> bool {

@@ -1,31 +1,26 @@
 //! Group commit: waiting batches become one log entry, with one proposal in flight per shard.
 //!
 //! openraft appends one write at a time per group, so everything that arrives during a sync becomes
-//! the next entry. The queue is limited by bytes; a caller that does not fit is told to retry. The
-//! log stays close to the head: what the head cannot add soon waits here, where it is not
-//! acknowledged yet.
+//! the next entry. The queue is limited by bytes; a caller that does not fit is told to retry. Batches
+//! also wait here while the head [lags behind](ApplyLag).
 
 use std::collections::VecDeque;
-use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use clew_model::inject_bug;
 use clew_proto::shard::v1::{Batch, LogEntry};
-use clew_raft::{Leadership, LogId, ShardGroup};
-use clew_runtime::{CpuPhase, Deps};
+use clew_raft::LogId;
+use clew_runtime::CpuPhase;
 use parking_lot::Mutex;
 use prost::Message as _;
-use tokio::sync::{Mutex as AsyncMutex, Notify, oneshot, watch};
+use tokio::sync::{Notify, oneshot};
 
 use crate::IngesterError;
-use crate::head::HeadMemory;
-use crate::metrics::IngesterMetrics;
-use crate::type_epoch::{NO_EPOCH, TypeEpoch, TypeEpochs};
-
-/// Log bytes that may be committed and not yet in the head. A read waits for them, and a full segment still
-/// takes them, because they come before the end of its type epoch.
-const APPLY_LAG_BYTES_MAX: usize = 1 << 20;
+use crate::apply_lag::ApplyLag;
+use crate::payloads::ReferencedBatch;
+use crate::shard::Shard;
+use crate::type_epoch::{NO_EPOCH, TypeEpoch};
 
 /// The maximum decompressed size of an entry, unless a single batch is larger, because the head
 /// applies an entry as a whole.
@@ -33,6 +28,16 @@ const ENTRY_RAW_BYTES_MAX: u64 = 64 << 20;
 
 /// The size of a batch in an entry, in addition to its spans and the name of its tenant.
 const BATCH_OVERHEAD_BYTES: usize = 32;
+
+/// A batch that a distributor has sent.
+#[derive(Debug)]
+pub(crate) struct IncomingBatch {
+    pub(crate) batch: Batch,
+    /// Set if it was read from the bucket. The log then only gets the reference.
+    pub(crate) stored: Option<ReferencedBatch>,
+}
+
+type WaitingBatch = (IncomingBatch, oneshot::Sender<AppendResult>);
 
 /// The batches that wait to be appended to one shard's log.
 pub(crate) struct AppendQueue {
@@ -45,7 +50,7 @@ pub(crate) struct AppendQueue {
 
 #[derive(Default)]
 struct PendingBatches {
-    batches: VecDeque<(Batch, oneshot::Sender<AppendResult>)>,
+    batches: VecDeque<WaitingBatch>,
     bytes: usize,
     closed: bool,
 }
@@ -65,53 +70,7 @@ enum AppendFailure {
     Log(clew_raft::RaftGroupError),
     HeadFull { bytes: usize, bytes_max: usize },
     TypeEpochEnded,
-}
-
-/// How far the log is ahead of the head.
-pub(crate) struct ApplyLag {
-    consumed: watch::Receiver<u64>,
-    budget: Arc<HeadMemory>,
-    leadership: watch::Receiver<Leadership>,
-    /// Entries not seen in the head yet: (log index, bytes).
-    entries: VecDeque<(u64, usize)>,
-    bytes: usize,
-}
-
-impl ApplyLag {
-    /// `consumed` is the head's progress, and `budget` the memory of all heads.
-    pub(crate) fn new(
-        consumed: watch::Receiver<u64>,
-        budget: Arc<HeadMemory>,
-        leadership: watch::Receiver<Leadership>,
-    ) -> ApplyLag {
-        ApplyLag { consumed, budget, leadership, entries: VecDeque::new(), bytes: 0 }
-    }
-
-    /// Resets the lag on a follower, which has no head to wait for.
-    fn follow_leadership(&mut self) {
-        if !self.leadership.borrow_and_update().is_leader {
-            self.entries.clear();
-            self.bytes = 0;
-        }
-    }
-
-    fn push(&mut self, index: u64, bytes: usize) {
-        self.entries.push_back((index, bytes));
-        self.bytes += bytes;
-    }
-
-    /// Drops the entries that the head has consumed, and returns whether the lag is still too
-    /// large.
-    fn exceeds_limit(&mut self) -> bool {
-        let consumed = *self.consumed.borrow_and_update();
-        while let Some(&(index, bytes)) = self.entries.front()
-            && index <= consumed
-        {
-            self.entries.pop_front();
-            self.bytes -= bytes;
-        }
-        self.bytes >= APPLY_LAG_BYTES_MAX
-    }
+    PayloadFenced,
 }
 
 impl AppendQueue {
@@ -132,15 +91,18 @@ impl AppendQueue {
     /// Appends one batch; completes when it is committed.
     ///
     /// Dropping the future does not cancel the append.
-    pub(crate) async fn append(&self, batch: Batch) -> Result<AppendReceipt, IngesterError> {
+    pub(crate) async fn append(
+        &self,
+        incoming: IncomingBatch,
+    ) -> Result<AppendReceipt, IngesterError> {
         let committed = {
             let mut waiting = self.waiting.lock();
             if waiting.closed {
                 return Err(IngesterError::Stopping);
             }
-            let bytes = waiting.bytes + batch_bytes(&batch);
+            let bytes = waiting.bytes + batch_bytes(&incoming.batch);
             // Log records leave half of the queue to spans.
-            let bytes_max = if batch.logs { self.bytes_max / 2 } else { self.bytes_max };
+            let bytes_max = if incoming.batch.logs { self.bytes_max / 2 } else { self.bytes_max };
             // A single batch above the bound still gets through an empty queue.
             if bytes > bytes_max && !waiting.batches.is_empty() {
                 let (bytes, retry_after) = (waiting.bytes, self.retry_after);
@@ -148,13 +110,14 @@ impl AppendQueue {
             }
             waiting.bytes = bytes;
             let (done, committed) = oneshot::channel();
-            waiting.batches.push_back((batch, done));
+            waiting.batches.push_back((incoming, done));
             committed
         };
         self.arrived.notify_one();
         match committed.await {
             Ok(Ok(receipt)) => Ok(receipt),
             Ok(Err(AppendFailure::TypeEpochEnded)) => Err(IngesterError::TypeEpochEnded),
+            Ok(Err(AppendFailure::PayloadFenced)) => Err(IngesterError::PayloadFenced),
             Ok(Err(AppendFailure::Log(error))) => Err(IngesterError::Raft(error)),
             Ok(Err(AppendFailure::HeadFull { bytes, bytes_max })) => {
                 let retry_after = self.retry_after;
@@ -171,17 +134,9 @@ impl AppendQueue {
     }
 
     /// Moves batches from the queue into the log until the queue is closed and empty.
-    pub(crate) async fn run(
-        &self,
-        group: &ShardGroup,
-        mut head: ApplyLag,
-        epochs: &AsyncMutex<TypeEpochs>,
-        deps: &Deps,
-        timeout: Duration,
-        metrics: &IngesterMetrics,
-    ) {
+    pub(crate) async fn run(&self, shard: &Shard, mut lag: ApplyLag) {
         loop {
-            self.wait_for_head(&mut head).await;
+            self.wait_for_head(&mut lag).await;
             let mut taken = self.take();
             if taken.is_empty() {
                 if self.waiting.lock().closed {
@@ -190,11 +145,16 @@ impl AppendQueue {
                 self.arrived.notified().await;
                 continue;
             }
-            let mut epochs = epochs.lock().await;
-            let term = head.leadership.borrow().term;
-            let epoch = epochs.next(term, taken.iter().map(|(batch, _)| batch));
-            let type_epoch = epoch.map_or(NO_EPOCH, |epoch| epoch.id);
-            refuse_other_epochs(&mut taken, type_epoch);
+            let mut epochs = shard.type_epochs.lock().await;
+            let term = shard.group.leadership().borrow().term;
+            let fence = *shard.payloads.fence.lock();
+            refuse(&mut taken, AppendFailure::PayloadFenced, |it| {
+                it.stored.as_ref().is_some_and(|stored| !fence.admits(term, &stored.reference))
+            });
+            let epoch = epochs.next(term, taken.iter().map(|(it, _)| &it.batch));
+            refuse(&mut taken, AppendFailure::TypeEpochEnded, |it| {
+                needs_other_epoch(&it.batch, epoch)
+            });
             if taken.is_empty() {
                 continue;
             }
@@ -204,31 +164,9 @@ impl AppendQueue {
                     let _ = caller.send(Ok(AppendReceipt::default()));
                 }
                 // The responses go out before the test ends the process.
-                deps.clock.sleep(Duration::from_millis(500)).await;
+                shard.deps.clock.sleep(Duration::from_millis(500)).await;
             });
-            let outcome = match head.budget.exceeded() {
-                Some((bytes, bytes_max)) => Err(AppendFailure::HeadFull { bytes, bytes_max }),
-                None => {
-                    let entry = {
-                        let _cpu = deps.cpu.measure(CpuPhase::Log);
-                        let entry = LogEntry { batches, type_epoch, ..LogEntry::default() };
-                        Bytes::from(entry.encode_to_vec())
-                    };
-                    let bytes = entry.len();
-                    metrics.entry_bytes.inc_by(bytes as u64);
-                    crash_point("append::before_log");
-                    let started = deps.clock.monotonic();
-                    let outcome =
-                        deps.cpu.measure_future(CpuPhase::Log, group.append(entry, timeout)).await;
-                    let taken = deps.clock.monotonic().saturating_sub(started);
-                    metrics.append_seconds.observe(taken.as_secs_f64());
-                    crash_point("append::after_log");
-                    if let Ok(log_id) = &outcome {
-                        head.push(log_id.index, bytes);
-                    }
-                    outcome.map_err(AppendFailure::Log).and_then(|log_id| receipt(log_id, epoch))
-                }
-            };
+            let outcome = propose(shard, batches, term, epoch, &mut lag).await;
             for caller in callers {
                 // A caller that went away needs no response, but its batch is in the log all the
                 // same.
@@ -239,20 +177,11 @@ impl AppendQueue {
 
     /// Completes when the apply lag is small enough, or the queue is closed. In that case, queued
     /// batches still go into the log, and are replayed at the next start.
-    async fn wait_for_head(&self, head: &mut ApplyLag) {
-        head.follow_leadership();
-        while head.exceeds_limit() && !self.waiting.lock().closed {
+    async fn wait_for_head(&self, lag: &mut ApplyLag) {
+        while lag.exceeds_limit() && !self.waiting.lock().closed {
             tokio::select! {
-                lost = head.leadership.wait_for(|now| !now.is_leader) => {
-                    if lost.is_err() {
-                        return;
-                    }
-                    head.entries.clear();
-                    head.bytes = 0;
-                }
-                changed = head.consumed.changed() => {
-                    // The sender lives as long as the head.
-                    if changed.is_err() {
+                is_running = lag.changed() => {
+                    if !is_running {
                         return;
                     }
                 }
@@ -262,11 +191,11 @@ impl AppendQueue {
     }
 
     /// Dequeues the batches of the next entry: at least one, and up to the size limits of an entry.
-    fn take(&self) -> Vec<(Batch, oneshot::Sender<AppendResult>)> {
+    fn take(&self) -> Vec<WaitingBatch> {
         let mut waiting = self.waiting.lock();
         let mut taken = Vec::new();
         let (mut bytes, mut raw_bytes) = (0, 0u64);
-        while let Some((batch, _)) = waiting.batches.front() {
+        while let Some((IncomingBatch { batch, .. }, _)) = waiting.batches.front() {
             let size = batch_bytes(batch);
             bytes += size;
             raw_bytes = raw_bytes.saturating_add(batch.raw_bytes);
@@ -281,13 +210,77 @@ impl AppendQueue {
     }
 }
 
-/// Refuses the batches that need the definitions of another epoch than `type_epoch`.
-fn refuse_other_epochs(taken: &mut Vec<(Batch, oneshot::Sender<AppendResult>)>, type_epoch: u64) {
-    inject_bug!("bug::accept_ended_type_epoch", return);
-    let is_stale = |batch: &Batch| ![NO_EPOCH, type_epoch].contains(&batch.type_epoch);
-    for (_, caller) in taken.extract_if(.., |(batch, _)| is_stale(batch)) {
-        let _ = caller.send(Err(AppendFailure::TypeEpochEnded));
+fn refuse(
+    taken: &mut Vec<WaitingBatch>,
+    failure: AppendFailure,
+    applies: impl Fn(&IncomingBatch) -> bool,
+) {
+    for (_, caller) in taken.extract_if(.., |(incoming, _)| applies(incoming)) {
+        let _ = caller.send(Err(failure.clone()));
     }
+}
+
+/// Whether the batch leaves out the definitions of another epoch than the current one.
+fn needs_other_epoch(batch: &Batch, epoch: Option<TypeEpoch>) -> bool {
+    inject_bug!("bug::accept_ended_type_epoch", return false);
+    batch.type_epoch != NO_EPOCH && epoch.is_none_or(|epoch| epoch.id != batch.type_epoch)
+}
+
+/// Appends one entry with batches that were checked in `term`.
+async fn propose(
+    shard: &Shard,
+    batches: Vec<IncomingBatch>,
+    term: u64,
+    epoch: Option<TypeEpoch>,
+    lag: &mut ApplyLag,
+) -> AppendResult {
+    let Shard { deps, metrics, .. } = shard;
+    if let Some((bytes, bytes_max)) = shard.budget.exceeded() {
+        return Err(AppendFailure::HeadFull { bytes, bytes_max });
+    }
+    let (entry, referenced) = {
+        let _cpu = deps.cpu.measure(CpuPhase::Log);
+        encode_entry(batches, term, epoch)
+    };
+    let has_references = !referenced.is_empty();
+    let bytes = entry.len() + referenced.iter().map(|batch| batch.bytes.len()).sum::<usize>();
+    shard.payloads.proposed.lock().extend(referenced);
+    metrics.entry_bytes.inc_by(entry.len() as u64);
+    crash_point("append::before_log");
+    let (started, append) =
+        (deps.clock.monotonic(), shard.group.append(entry, shard.config.append_timeout.0));
+    let outcome = deps.cpu.measure_future(CpuPhase::Log, append).await;
+    metrics.append_seconds.observe(deps.clock.monotonic().saturating_sub(started).as_secs_f64());
+    crash_point("append::after_log");
+    let log_id = outcome.map_err(AppendFailure::Log)?;
+    lag.push(log_id.index, bytes);
+    // In between, another leader may have raised the fence. No head reads these references.
+    if has_references && log_id.term != term {
+        return Err(AppendFailure::PayloadFenced);
+    }
+    receipt(log_id, epoch)
+}
+
+/// The entry, and the batches that it only refers to.
+fn encode_entry(
+    batches: Vec<IncomingBatch>,
+    term: u64,
+    epoch: Option<TypeEpoch>,
+) -> (Bytes, Vec<ReferencedBatch>) {
+    let mut entry =
+        LogEntry { type_epoch: epoch.map_or(NO_EPOCH, |it| it.id), ..LogEntry::default() };
+    let mut referenced = Vec::new();
+    for IncomingBatch { batch, stored } in batches {
+        match stored {
+            None => entry.batches.push(batch),
+            Some(stored) => {
+                entry.checked_term = term;
+                entry.references.push(stored.reference);
+                referenced.push(stored);
+            }
+        }
+    }
+    (entry.encode_to_vec().into(), referenced)
 }
 
 fn receipt(log_id: LogId, epoch: Option<TypeEpoch>) -> AppendResult {
@@ -317,8 +310,9 @@ pub(crate) fn crash_point(name: &str) {
 mod tests {
     use super::*;
 
-    fn batch(bytes: usize) -> Batch {
-        Batch { traces: Bytes::from(vec![0; bytes]), ..Batch::default() }
+    fn batch(bytes: usize) -> IncomingBatch {
+        let batch = Batch { traces: Bytes::from(vec![0; bytes]), ..Batch::default() };
+        IncomingBatch { batch, stored: None }
     }
 
     fn push(queue: &AppendQueue, bytes: usize) {
@@ -346,34 +340,9 @@ mod tests {
         let queue = AppendQueue::new(1000, 1000, Duration::from_secs(1));
         for raw_bytes in [ENTRY_RAW_BYTES_MAX - 1, 1, 1, u64::MAX] {
             push(&queue, 40);
-            queue.waiting.lock().batches.back_mut().unwrap().0.raw_bytes = raw_bytes;
+            queue.waiting.lock().batches.back_mut().unwrap().0.batch.raw_bytes = raw_bytes;
         }
         assert_eq!([queue.take().len(), queue.take().len(), queue.take().len()], [2, 1, 1]);
-    }
-
-    #[test]
-    fn apply_lag_counts_unconsumed_entries() {
-        let consumed = watch::Sender::new(4);
-        let leads = watch::Sender::new(Leadership { is_leader: true, ..Leadership::default() });
-        let budget = Arc::new(HeadMemory::new(1));
-        let mut head = ApplyLag::new(consumed.subscribe(), budget, leads.subscribe());
-        head.push(5, APPLY_LAG_BYTES_MAX - 1);
-        assert!(!head.exceeds_limit());
-        head.push(7, 1);
-        assert!(head.exceeds_limit());
-        consumed.send_replace(6);
-        assert!(!head.exceeds_limit());
-        // Rebuilding a head moves its index back.
-        consumed.send_replace(4);
-        assert!(!head.exceeds_limit());
-        consumed.send_replace(7);
-        assert!(!head.exceeds_limit());
-        assert_eq!(head.bytes, 0);
-        head.push(9, APPLY_LAG_BYTES_MAX);
-        assert!(head.exceeds_limit());
-        leads.send_replace(Leadership::default());
-        head.follow_leadership();
-        assert!(!head.exceeds_limit(), "a follower has no head to wait for");
     }
 
     #[test]
@@ -382,7 +351,9 @@ mod tests {
 
         let queue = AppendQueue::new(1_000, 1_000, Duration::ZERO);
         push(&queue, 450);
-        let logs = queue.append(Batch { logs: true, ..batch(100) }).now_or_never();
+        let mut logs = batch(100);
+        logs.batch.logs = true;
+        let logs = queue.append(logs).now_or_never();
         assert!(matches!(logs, Some(Err(IngesterError::QueueFull { .. }))), "{logs:?}");
         assert!(queue.append(batch(100)).now_or_never().is_none(), "spans wait for the log");
     }

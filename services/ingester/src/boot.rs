@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use clew_bucket::Bucket;
 use clew_catalog::{
-    DiskId, FeatureRange, IssueReplicaId, RegisterNode, ReplicaId, RoleSet, SharedTopology,
-    Topology,
+    DiskId, FeatureRange, IssueReplicaId, PayloadKey, RegisterNode, ReplicaId, RoleSet, ShardId,
+    SharedTopology, Topology,
 };
 use clew_cluster_client::{MetastoreClient, ShardClient};
 use clew_engine::{QueryEngine, QueryLimits};
@@ -96,6 +96,7 @@ impl IngesterConfig {
             let hosted = HostedShards::default();
             let server = ShardServer {
                 shards: hosted.clone(),
+                bucket: parts.bucket.clone(),
                 clock: deps.clock.clone(),
                 engine: QueryEngine::new(deps.tasks.clone(), QueryLimits::default()),
                 reads: deps.reads.clone(),
@@ -166,7 +167,7 @@ impl Ingester {
 
 impl IngesterHandle {
     /// Completes once every replica that belongs here is open and serves: it leads its shard with
-    /// its head ready, however long its log is, or another node leads. In a restored catalog, at
+    /// its head ready, however long its log is, its head waits for a payload, or another node leads. In a restored catalog, at
     /// least one shard must have a leader, because the logs may be lost.
     ///
     /// # Errors
@@ -193,6 +194,12 @@ impl IngesterHandle {
     /// The status of the local replicas, for heartbeats.
     pub fn reports(&self) -> Vec<ReplicaReport> {
         self.hosted.reports()
+    }
+
+    /// The payloads that a local replica would need for a replay, as far as it has seen them, each with the
+    /// last log entry that refers to it.
+    pub fn known_payloads(&self, shard: ShardId) -> Vec<(PayloadKey, u64)> {
+        self.hosted.get(shard).map(|shard| shard.known_payloads()).unwrap_or_default()
     }
 
     pub fn condition(&self) -> crate::IngesterCondition {

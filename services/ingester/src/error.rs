@@ -8,6 +8,8 @@ use clew_model::ErrorKind;
 use clew_ring::ShardId;
 use clew_runtime::ServiceError;
 
+use crate::PayloadError;
+
 #[derive(Debug, thiserror::Error)]
 pub enum IngesterError {
     /// No replica of this shard lives here.
@@ -25,6 +27,12 @@ pub enum IngesterError {
     /// The batch leaves out definitions that the shard no longer has. The sender sends it again with them.
     #[error("the batch needs the definitions of a type epoch that has ended")]
     TypeEpochEnded,
+    /// A reference cannot be appended, or the head waits for one that is in the log.
+    #[error(transparent)]
+    Payload(#[from] PayloadError),
+    /// The payload may be deleted by now. The sender sends the batch itself.
+    #[error("the payload is older than the fence of the shard")]
+    PayloadFenced,
     /// The log or a read did not get through in time; the outcome of an append is unknown.
     #[error("timed out waiting for {0}")]
     TimedOut(&'static str),
@@ -63,10 +71,12 @@ impl IngesterError {
     /// What the caller should do.
     pub fn kind(&self) -> ErrorKind {
         match self {
-            IngesterError::UnknownShard(_) | IngesterError::Upload(_) => ErrorKind::Unavailable,
-            IngesterError::OtherIncarnation(_) | IngesterError::TypeEpochEnded => {
-                ErrorKind::Conflict
-            }
+            IngesterError::UnknownShard(_)
+            | IngesterError::Upload(_)
+            | IngesterError::Payload(_) => ErrorKind::Unavailable,
+            IngesterError::OtherIncarnation(_)
+            | IngesterError::TypeEpochEnded
+            | IngesterError::PayloadFenced => ErrorKind::Conflict,
             IngesterError::HeadFull { .. } | IngesterError::QueueFull { .. } => {
                 ErrorKind::Overloaded
             }
@@ -89,6 +99,8 @@ impl IngesterError {
             IngesterError::HeadFull { .. } => "head_full",
             IngesterError::QueueFull { .. } => "queue_full",
             IngesterError::TypeEpochEnded => clew_proto::TYPE_EPOCH_ENDED,
+            IngesterError::Payload(_) => clew_proto::PAYLOAD_UNREADABLE,
+            IngesterError::PayloadFenced => clew_proto::PAYLOAD_FENCED,
             IngesterError::TimedOut(_) => "timed_out",
             IngesterError::Raft(_) => "shard_log",
             IngesterError::Storage(_) => "bucket",

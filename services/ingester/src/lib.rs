@@ -4,7 +4,8 @@
 //! A shard is a raft group whose log is the write-ahead log. What happens to a batch:
 //!
 //! 1. [`append`]: waiting batches become one log entry, which is acknowledged after the commit,
-//!    when a majority of the replicas has synced it.
+//!    when a majority of the replicas has synced it. Of a batch in the bucket, the entry only has a
+//!    reference ([`payloads`]).
 //! 2. [`head`]: the committed log, starting at the watermark, is added to indexed tables in memory.
 //!    The same code runs during ingest, after a restart and after a failover.
 //! 3. [`flush`]: a sealed prefix of the head becomes one object in the bucket and is registered in
@@ -19,6 +20,7 @@
 //! - Segments of the head cover the log without gap or overlap and are dropped oldest first.
 
 mod append;
+mod apply_lag;
 mod boot;
 mod build_failure;
 mod config;
@@ -35,6 +37,7 @@ mod metrics;
 mod moved;
 mod moved_check;
 mod overflow;
+mod payloads;
 mod probe;
 mod read;
 mod reconcile;
@@ -51,5 +54,6 @@ pub use boot::{DISK_ID_FILE, Ingester, IngesterDeps, IngesterHandle};
 pub use config::{FlushConfig, IngesterConfig};
 pub use error::IngesterError;
 pub use head::read_entry;
+pub use payloads::PayloadError;
 pub use service::ShardServer;
 pub use shard::condition::IngesterCondition;

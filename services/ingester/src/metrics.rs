@@ -16,6 +16,7 @@ pub(crate) struct IngesterMetrics {
     pub(crate) consumed: IntGaugeVec,
     pub(crate) leading: IntGaugeVec,
     pub(crate) unflushed_age: IntGaugeVec,
+    pub(crate) payload_stalled: IntGaugeVec,
     pub(crate) head_bytes: IntGauge,
     pub(crate) leased_bytes: IntGauge,
     pub(crate) replicas_stopped: IntCounterVec,
@@ -76,6 +77,11 @@ impl IngesterMetrics {
                 "clew_ingester_unflushed_age_seconds",
                 "How long the oldest spans of a shard have waited to be written to the bucket. \
                  Reported by its leader.",
+                &["shard"],
+            ),
+            payload_stalled: metrics.gauges(
+                "clew_ingester_payload_stalled",
+                "1 if the leader of the shard waits for a payload that it cannot read from the bucket.",
                 &["shard"],
             ),
             leased_bytes: metrics.gauge(

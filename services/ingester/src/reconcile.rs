@@ -63,7 +63,9 @@ impl Shard {
         // Read this before the catalog, so that a flush in between does not look like a log that is
         // ahead.
         let own = self.group.watermark().map_or(0, |id| id.index);
+        let term = self.group.leadership().borrow().term;
         let view = self.metastore.shards().await?;
+        self.payloads.fence.lock().begin_term(term, view.revision);
         let known = match view.shards.get(&self.shard) {
             Some(known) if known.incarnation == self.incarnation => known,
             Some(later) if later.incarnation > self.incarnation => {

@@ -4,6 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use clew_bucket::Bucket;
+use clew_catalog::PayloadKey;
 use clew_engine::{LeafOutcome, QueryEngine, encode_ids};
 use clew_model::TenantId;
 use clew_proto::query::v1::leaf_request::{LeafOperation, LeafSources};
@@ -13,25 +15,32 @@ use clew_proto::shard::v1::cut_response::{CutResult, Taken};
 use clew_proto::shard::v1::shard_service_server::{ShardService, ShardServiceServer};
 use clew_proto::shard::v1::{
     AppendFailure, AppendOutcome, AppendRequest, AppendResponse, ArrivalsRequest, ArrivalsResponse,
-    CutRequest, CutResponse, FlushRequest, FlushResponse, ProbeRequest, ProbeResponse, ShardBatch,
-    append_outcome, flush_response,
+    CutRequest, CutResponse, FlushRequest, FlushResponse, LogEntry, PayloadId, PayloadsRequest,
+    PayloadsResponse, ProbeRequest, ProbeResponse, ShardBatch, append_outcome, flush_response,
 };
 use clew_ring::ShardId;
 use clew_runtime::{Clock, MemoryBudget, ServiceError};
 use futures::future::join_all;
+use prost::Message as _;
 use tonic::{Request, Response, Status};
 
 use crate::IngesterError;
+use crate::append::IncomingBatch;
 use crate::hosting::HostedShards;
 use crate::metrics::IngesterMetrics;
+use crate::payloads::{PayloadError, ReferencedBatch, read_batches};
 use crate::read::HeadSources;
 use crate::shard::Shard;
 use crate::type_epoch::NO_EPOCH;
+
+/// Reading a payload gets the time of an append divided by this. The rest is for the log.
+const READ_TIME_DIVISOR: u32 = 3;
 
 /// The gRPC service of an ingester.
 #[derive(Clone)]
 pub struct ShardServer {
     pub(crate) shards: HostedShards,
+    pub(crate) bucket: Bucket,
     pub(crate) clock: Clock,
     pub(crate) engine: QueryEngine,
     pub(crate) reads: MemoryBudget,
@@ -68,8 +77,8 @@ impl ShardServer {
         let started = self.clock.monotonic();
         let result = work.await;
         let outcome = match &result {
-            // Each epoch ends with refusals, and their batches come again at once.
-            Ok(_) | Err(IngesterError::TypeEpochEnded) => "ok",
+            // These refusals are routine, and their batches come again at once.
+            Ok(_) | Err(IngesterError::TypeEpochEnded | IngesterError::PayloadFenced) => "ok",
             Err(error) => error.kind().as_str(),
         };
         let taken = self.clock.monotonic().saturating_sub(started);
@@ -78,12 +87,51 @@ impl ShardServer {
         result
     }
 
+    /// The batches of a request, with their shards. Those that are in the bucket are read from there.
+    async fn collect_batches(
+        &self,
+        sent: Vec<ShardBatch>,
+        timeout: Duration,
+    ) -> Vec<(u32, Result<IncomingBatch, IngesterError>)> {
+        let references = Vec::from_iter(sent.iter().filter_map(|it| it.reference));
+        let mut read = match references.first() {
+            None => Ok(Vec::new()),
+            Some(first) => {
+                let read =
+                    self.clock.timeout(timeout, Box::pin(read_batches(&self.bucket, &references)));
+                read.await.unwrap_or_else(|| Err(PayloadError::timed_out(first)))
+            }
+        }
+        .map(Vec::into_iter);
+        let mut collect = |ShardBatch { batch, reference, .. }| {
+            let Some(reference) = reference else {
+                return Ok(IncomingBatch {
+                    batch: batch.ok_or_else(|| missing("batch"))?,
+                    stored: None,
+                });
+            };
+            let bytes = read.as_mut().map_err(|error| error.clone())?.next().unwrap_or_default();
+            let batch =
+                LogEntry::decode(bytes.clone()).ok().and_then(|mut entry| entry.batches.pop());
+            let stored = Some(ReferencedBatch { reference, bytes });
+            Ok(IncomingBatch {
+                batch: batch.ok_or_else(|| missing("the batch in the payload"))?,
+                stored,
+            })
+        };
+        sent.into_iter().map(|it| (it.shard, collect(it))).collect()
+    }
+
     /// Appends one of the batches of a request.
-    async fn append_one(&self, batch: ShardBatch, timeout: Duration) -> AppendOutcome {
-        let ShardBatch { shard, batch } = batch;
+    async fn append_one(
+        &self,
+        shard: u32,
+        batch: Result<IncomingBatch, IngesterError>,
+        timeout: Duration,
+    ) -> AppendOutcome {
         let appended = self.with_metrics("append", async {
-            let batch = batch.ok_or_else(|| missing("batch"))?;
-            parse_tenant(&batch.tenant)?;
+            let batch = batch?;
+            parse_tenant(&batch.batch.tenant)?;
             let shard = self.shard(shard)?;
             let appended = self.clock.timeout(timeout, shard.append(batch)).await;
             appended.unwrap_or(Err(IngesterError::TimedOut("the log of the shard")))
@@ -142,8 +190,11 @@ impl ShardService for ShardServer {
         request: Request<AppendRequest>,
     ) -> Result<Response<AppendResponse>, Status> {
         let AppendRequest { batches, patience_millis } = request.into_inner();
-        let timeout = Duration::from_millis(patience_millis);
-        let appends = batches.into_iter().map(|batch| self.append_one(batch, timeout));
+        let (timeout, started) = (Duration::from_millis(patience_millis), self.clock.monotonic());
+        let batches = self.collect_batches(batches, timeout / READ_TIME_DIVISOR).await;
+        let timeout = timeout.saturating_sub(self.clock.monotonic().saturating_sub(started));
+        let appends =
+            batches.into_iter().map(|(shard, batch)| self.append_one(shard, batch, timeout));
         Ok(Response::new(AppendResponse { outcomes: join_all(appends).await }))
     }
 
@@ -217,6 +268,19 @@ impl ShardService for ShardServer {
         let ArrivalsRequest { shard, take } = request.into_inner();
         self.handle_call("arrivals", async {
             Ok(self.shard(shard)?.head.arrivals(take, self.clock.now_unix()))
+        })
+        .await
+    }
+
+    async fn payloads(
+        &self,
+        request: Request<PayloadsRequest>,
+    ) -> Result<Response<PayloadsResponse>, Status> {
+        let PayloadsRequest { shard, incarnation, fence } = request.into_inner();
+        self.handle_call("payloads", async {
+            let keys = self.shard(shard)?.needed_payloads(incarnation, fence).await?.into_iter();
+            let ids = keys.map(|PayloadKey { revision, random }| PayloadId { revision, random });
+            Ok(PayloadsResponse { needed: ids.collect() })
         })
         .await
     }

@@ -13,8 +13,7 @@ use std::time::Duration;
 use clew_bucket::Bucket;
 use clew_catalog::{Incarnation, LogPosition, ShardPlacement, SharedTopology};
 use clew_cluster_client::{MetastoreClient, ShardClient};
-use clew_proto::shard::v1::Batch;
-use clew_raft::{LogId, ReplicaId, ShardGroup};
+use clew_raft::{CommittedEntry, LogId, ReplicaId, ShardGroup};
 use clew_ring::ShardId;
 use clew_runtime::{CpuPhase, Deps, RateLimitedLog, StopToken, TaskSpawner};
 use parking_lot::Mutex;
@@ -24,10 +23,12 @@ use tokio::sync::{Mutex as AsyncMutex, Notify, watch};
 pub(crate) use self::flush_request::FlushDependency;
 use self::flush_request::UploadFailure;
 use self::sealing::{UnflushedSince, is_full};
-use crate::append::{AppendQueue, AppendReceipt, ApplyLag, crash_point};
+use crate::append::{AppendQueue, AppendReceipt, IncomingBatch, crash_point};
+use crate::apply_lag::ApplyLag;
 use crate::head::{Head, HeadEpoch, HeadMemory, HeadSegment, IntakeContext};
 use crate::metrics::IngesterMetrics;
 use crate::moved::MapHistoryCache;
+use crate::payloads::ShardPayloads;
 use crate::replay::ReplayFilter;
 use crate::segment_size::SegmentSizeBackoff;
 use crate::split::RecentFlushes;
@@ -77,9 +78,10 @@ pub(crate) struct Shard {
     /// Builds blocks. That takes seconds, and shards fill up together, so on shared threads it would
     /// hold up all queries.
     pub(crate) flush_tasks: TaskSpawner,
-    budget: Arc<HeadMemory>,
+    pub(crate) payloads: ShardPayloads,
+    pub(crate) budget: Arc<HeadMemory>,
     queue: AppendQueue,
-    type_epochs: AsyncMutex<TypeEpochs>,
+    pub(crate) type_epochs: AsyncMutex<TypeEpochs>,
     /// Whether this node leads and its head has caught up with the log.
     leading: watch::Sender<bool>,
     /// A random ID that changes whenever the head is rebuilt; never 0 while the head is readable.
@@ -90,16 +92,17 @@ pub(crate) struct Shard {
     /// Why the upload in progress failed last.
     upload_failure: watch::Sender<Option<UploadFailure>>,
     rebuild: Notify,
-    gauges: ShardGauges,
+    pub(crate) gauges: ShardGauges,
     waiting: Mutex<UnflushedSince>,
     pub(crate) segment_size: SegmentSizeBackoff,
 }
 
-struct ShardGauges {
+pub(crate) struct ShardGauges {
     watermark: IntGauge,
     consumed: IntGauge,
     leading: IntGauge,
     unflushed_age: IntGauge,
+    pub(crate) stalled: IntGauge,
 }
 
 /// Why a period of leadership ended.
@@ -124,6 +127,7 @@ impl Shard {
             consumed: metrics.consumed.with_label_values(&[&label]),
             leading: metrics.leading.with_label_values(&[&label]),
             unflushed_age: metrics.unflushed_age.with_label_values(&[&label]),
+            stalled: metrics.payload_stalled.with_label_values(&[&label]),
         };
         let queue = AppendQueue::new(
             config.append_queue_bytes_max.as_usize(),
@@ -161,20 +165,27 @@ impl Shard {
             queue,
             gauges,
             waiting: Mutex::default(),
+            payloads: ShardPayloads::default(),
             segment_size: SegmentSizeBackoff::default(),
         })
     }
 
     /// Appends one batch to the shard's log; completes when it is committed.
-    pub(crate) async fn append(&self, batch: Batch) -> Result<AppendReceipt, IngesterError> {
+    pub(crate) async fn append(
+        &self,
+        incoming: IncomingBatch,
+    ) -> Result<AppendReceipt, IngesterError> {
         self.check_leads()?;
-        let exceeded =
-            if batch.logs { self.budget.exceeded_for_logs() } else { self.budget.exceeded() };
+        let exceeded = if incoming.batch.logs {
+            self.budget.exceeded_for_logs()
+        } else {
+            self.budget.exceeded()
+        };
         if let Some((bytes, bytes_max)) = exceeded {
             let retry_after = self.config.retry_after.0;
             return Err(IngesterError::HeadFull { bytes, bytes_max, retry_after });
         }
-        self.queue.append(batch).await
+        self.queue.append(incoming).await
     }
 
     /// Completes once this node leads the shard with its head ready.
@@ -184,12 +195,14 @@ impl Shard {
         led.map(|_| ()).map_err(|_| IngesterError::Stopping)
     }
 
-    /// Completes once this node leads with its head ready, or another one leads.
+    /// Completes once this node leads with its head ready, or another one leads. A head that waits for
+    /// the bucket does not hold this up, because its shard takes new spans.
     pub(crate) async fn wait_until_serving(&self) -> Result<(), IngesterError> {
         tokio::select! {
             biased;
             led = self.wait_until_leading() => led,
             other = self.wait_until_led_elsewhere() => other,
+            _ = self.payloads.stalled() => Ok(()),
         }
     }
 
@@ -202,7 +215,7 @@ impl Shard {
     }
 
     /// As [`Shard::wait_until_leading`], for as long as a read may wait; at once if another node
-    /// leads.
+    /// leads, or the head is stalled.
     pub(crate) async fn ready(&self) -> Result<(), IngesterError> {
         if self.is_leading() {
             return Ok(());
@@ -212,6 +225,7 @@ impl Shard {
                 biased;
                 led = self.wait_until_leading() => led,
                 _ = self.wait_until_led_elsewhere() => Err(self.not_leading()),
+                error = self.payloads.stalled() => Err(error.into()),
             }
         };
         let led = self.deps.clock.timeout(self.config.read_timeout.0, led).await;
@@ -248,7 +262,11 @@ impl Shard {
     pub(crate) async fn consumed(&self, index: u64) -> Result<(), IngesterError> {
         let mut consumed = self.head.consumed();
         let reached = consumed.wait_for(|at| *at >= index);
-        self.wait_for_read("the head to catch up", reached).await
+        tokio::select! {
+            biased;
+            reached = self.wait_for_read("the head to catch up", reached) => reached,
+            error = self.payloads.stalled() => Err(error.into()),
+        }
     }
 
     /// Waits for a watch channel, for as long as a read may wait.
@@ -268,12 +286,12 @@ impl Shard {
 
     /// Moves batches into the log until closed.
     pub(crate) async fn run_appends(self: Arc<Shard>) {
-        let timeout = self.config.append_timeout.0;
-        let leadership = self.group.leadership();
-        let head = ApplyLag::new(self.head.consumed(), self.budget.clone(), leadership);
-        self.queue
-            .run(&self.group, head, &self.type_epochs, &self.deps, timeout, &self.metrics)
-            .await;
+        let lag = ApplyLag::new(
+            self.head.consumed(),
+            self.group.leadership(),
+            self.payloads.wait.subscribe(),
+        );
+        self.queue.run(&self, lag).await;
     }
 
     /// Completes once this replica is the leader of its group. Returns false if it stops before.
@@ -289,10 +307,12 @@ impl Shard {
             let ended = stop.run_until_stopped(Box::pin(self.lead())).await;
             self.leading.send_replace(false);
             self.gauges.leading.set(0);
+            self.end_payload_wait();
             if !self.group.leadership().borrow().is_leader {
                 // A follower keeps the log and nothing else.
                 self.head.reset(self.group.watermark().map_or(0, |id| id.index));
                 *self.waiting.lock() = UnflushedSince::default();
+                *self.payloads.proposed.lock() = Default::default();
                 self.gauges.unflushed_age.set(0);
                 self.release_segments();
             }
@@ -328,6 +348,7 @@ impl Shard {
     /// One period of leading the shard: catches up with the catalog, then feeds and flushes the
     /// head.
     async fn lead(&self) -> Result<LeadershipEnd, IngesterError> {
+        let term = self.group.leadership().borrow().term;
         // After this, all earlier commits are applied here, including the entry at the watermark.
         self.group.read_index().await?;
         let watermark = match self.reconcile().await? {
@@ -349,7 +370,7 @@ impl Shard {
         let mut leadership = self.group.leadership();
         tokio::select! {
             biased;
-            lost = leadership.wait_for(|state| !state.is_leader) => {
+            lost = leadership.wait_for(|state| !state.is_leader || state.term != term) => {
                 Ok(if lost.is_ok() { LeadershipEnd::Restart } else { LeadershipEnd::Stopped })
             }
             () = self.rebuild.notified() => Ok(LeadershipEnd::Restart),
@@ -390,26 +411,32 @@ impl Shard {
         epoch: HeadEpoch,
         replay_filter: &Arc<ReplayFilter>,
     ) -> Result<Option<LeadershipEnd>, IngesterError> {
+        // The head may stop before the last of these, and their payloads must not be read twice.
+        let mut resolved: Vec<CommittedEntry> = Vec::new();
         loop {
             let from = *self.head.consumed().borrow();
             if *self.group.committed().borrow() <= from {
                 return Ok(None);
             }
             self.wait_for_room().await;
-            let entries = match self.group.read_committed(from, CONSUME_BYTES_MAX).await {
-                Ok(entries) => entries,
-                // The log is purged only after a registered flush, so start again from there.
-                Err(clew_raft::RaftGroupError::Purged { .. }) => {
-                    return Ok(Some(LeadershipEnd::Restart));
-                }
-                Err(clew_raft::RaftGroupError::Stopped { .. }) => {
-                    return Ok(Some(LeadershipEnd::Stopped));
-                }
-                Err(error) => return Err(error.into()),
-            };
-            if entries.is_empty() {
+            resolved.retain(|entry| entry.log_id.index > from);
+            if resolved.is_empty() {
+                resolved = match self.group.read_committed(from, CONSUME_BYTES_MAX).await {
+                    Ok(entries) => self.resolve_references(entries).await,
+                    // The log is purged only after a registered flush, so start again from there.
+                    Err(clew_raft::RaftGroupError::Purged { .. }) => {
+                        return Ok(Some(LeadershipEnd::Restart));
+                    }
+                    Err(clew_raft::RaftGroupError::Stopped { .. }) => {
+                        return Ok(Some(LeadershipEnd::Stopped));
+                    }
+                    Err(error) => return Err(error.into()),
+                };
+            }
+            if resolved.is_empty() {
                 return Ok(None);
             }
+            let entries = resolved.clone();
             let (head, limits) =
                 (self.head.clone(), self.segment_size.limits(&self.config.flush_limits()));
             let intake = IntakeContext {

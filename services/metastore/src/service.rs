@@ -177,7 +177,8 @@ impl Metastore {
             LastHeartbeat { at, leaving, replicas, features, is_own, clock, disk, refusals },
         );
         let agreed = self.0.clocks().agreed;
-        Ok(HeartbeatResponse { agreed_unix_nanos: agreed.map(|agreed| agreed.0) })
+        let revision = self.inspect(|state| state.revision());
+        Ok(HeartbeatResponse { agreed_unix_nanos: agreed.map(|agreed| agreed.0), revision })
     }
 
     pub(crate) async fn instrumented<T>(

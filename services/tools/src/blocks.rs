@@ -121,7 +121,7 @@ pub(crate) async fn fetch_view(
     metastore: &MetastoreConnection,
     tenant: Option<&str>,
 ) -> Result<CatalogView, String> {
-    let MetastoreConnection { addr, channel } = metastore;
+    let MetastoreConnection { addr, channel, .. } = metastore;
     catalog(channel).view(tenant).await.map_err(|error| format!("{addr}: {error}"))
 }
 

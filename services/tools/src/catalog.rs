@@ -30,7 +30,7 @@ const COPY_BYTES: u64 = 64 << 20;
 /// Runs `clew catalog`.
 pub async fn run(catalog: CatalogArgs, print: &mut dyn FnMut(&str)) -> Result<(), String> {
     let CatalogArgs { member, command } = catalog;
-    let MetastoreConnection { addr, channel } = member.connect()?;
+    let MetastoreConnection { addr, channel, .. } = member.connect()?;
     let at = |error: ServiceError| format!("{addr}: {error}");
     match command {
         CatalogSubcommand::Backup => print(&back_up(channel).await.map_err(at)?),

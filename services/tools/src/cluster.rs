@@ -20,7 +20,7 @@ use crate::metastore::{MetastoreConnection, apply, node_id, set_state};
 
 /// Runs `clew cluster` and returns what to print.
 pub async fn run(cluster: ClusterArgs) -> Result<CommandOutput, String> {
-    let MetastoreConnection { addr, channel } = cluster.member.connect()?;
+    let MetastoreConnection { addr, channel, .. } = cluster.member.connect()?;
     let with_address = |error: ServiceError| format!("{addr}: {error}");
     let done = match cluster.command {
         ClusterCommand::Status { check, json } => {

@@ -7,6 +7,7 @@
 
 mod evidence;
 mod findings;
+mod payloads;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
@@ -51,6 +52,7 @@ pub async fn run(fsck: FsckArgs, print: &mut dyn FnMut(&str)) -> Result<(), Stri
     listed.retain(|name, _| !name.starts_with(ObjectKey::MERGED_ROLLUPS_PREFIX));
     // And compactors this one.
     listed.retain(|name, _| !name.starts_with(clew_catalog::SkipIndexKey::PREFIX));
+    report.payloads = payloads::check(&bucket, &metastore, &mut listed).await?;
     report.listed = listed.len();
     let seen = fetch_view(&metastore, None).await?;
     let objects = all_objects(&seen);

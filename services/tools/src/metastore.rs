@@ -62,6 +62,8 @@ pub(crate) struct MetastoreConnection {
     /// Its address, for messages.
     pub(crate) addr: String,
     pub(crate) channel: Channel,
+    /// For calls to other nodes.
+    pub(crate) dialer: Dialer,
 }
 
 impl MetastoreConnection {
@@ -108,15 +110,15 @@ impl MetastoreArgs {
         let credentials = tls.load(&clock, &TlsMetrics::new(&MetricsRegistry::new()));
         let credentials = credentials.map_err(|error| error.to_string())?;
         let addr = host_and_port(&addr);
-        let channel = Dialer::new(&clock, credentials).connect(&addr);
-        let channel = channel.map_err(|error| error.to_string())?;
+        let dialer = Dialer::new(&clock, credentials);
+        let channel = dialer.connect(&addr).map_err(|error| error.to_string())?;
         let checked = tower::service_fn(move |request: Request<Body>| {
             channel.clone().oneshot(request).map(|result| {
                 let response = result.map_err(Status::from_error).and_then(check_port);
                 Ok::<_, Infallible>(response.unwrap_or_else(Status::into_http))
             })
         });
-        Ok(MetastoreConnection { addr, channel: Channel::local(checked) })
+        Ok(MetastoreConnection { addr, channel: Channel::local(checked), dialer })
     }
 }
 

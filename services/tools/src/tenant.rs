@@ -100,7 +100,7 @@ async fn fetch_tenant(
 }
 
 async fn fetch_usage(
-    MetastoreConnection { addr, channel }: &MetastoreConnection,
+    MetastoreConnection { addr, channel, .. }: &MetastoreConnection,
     only: Option<&TenantId>,
 ) -> Result<BTreeMap<TenantId, TenantUsage>, String> {
     let usages = tenants::fetch_usage(channel, Clock::system(), only).await;

@@ -1,6 +1,7 @@
 //! Heartbeats: every process reports itself and the state of its replicas to the metastore.
 
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use clew_catalog::{FeatureRange, RegisterNode};
@@ -15,6 +16,7 @@ use clew_proto::metastore::v1::cluster_service_client::ClusterServiceClient;
 use clew_runtime::disk::DiskSpace;
 use clew_runtime::{Clock, ServiceError, StopToken};
 
+use crate::router::ClusterRouter;
 use crate::survey::Surveyor;
 
 const LOG_TARGET: &str = "clew::beat";
@@ -33,6 +35,7 @@ pub(crate) struct HeartbeatSender {
     /// Triggered when the process begins to shut down.
     pub(crate) leaving: StopToken,
     pub(crate) surveyor: Surveyor,
+    pub(crate) router: Arc<ClusterRouter>,
 }
 
 /// The space on the disk of a directory.
@@ -71,7 +74,10 @@ impl HeartbeatSender {
                 .await
             {
                 None => return,
-                Some(Some(Ok(_))) => self.surveyor.record_heartbeat(),
+                Some(Some(Ok(response))) => {
+                    self.surveyor.record_heartbeat();
+                    self.router.set_revision(response.get_ref().revision);
+                }
                 Some(Some(Err(status))) => match ServiceError::from(status) {
                     error if error.kind == ErrorKind::Conflict => {
                         tracing::error!(

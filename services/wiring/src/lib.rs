@@ -24,6 +24,7 @@ mod survey;
 pub mod telemetry;
 mod topology;
 mod write_gate;
+mod zone_traffic;
 
 pub use admin_token::generate_token;
 pub use config::{AccessConfig, Config, NodeConfig, Role, RpcConfig, ServerConfig, SignInConfig};

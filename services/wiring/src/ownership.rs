@@ -17,6 +17,7 @@
 //! changed. A denial is a response: it keeps a starting process unready.
 
 mod freshness;
+mod marker_check;
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
@@ -36,6 +37,7 @@ use tokio::sync::watch;
 use tonic::Code;
 
 use self::freshness::ListedBackup;
+pub(crate) use self::marker_check::MarkerCheck;
 use crate::data_dir::DataDir;
 
 const LOG_TARGET: &str = "clew::ownership";

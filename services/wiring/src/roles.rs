@@ -31,7 +31,7 @@ use crate::internal_router::ZIPKIN_PREFIX;
 use crate::router::ClusterRouter;
 use crate::server::Server;
 use crate::span_metrics::BucketBound;
-use crate::topology;
+use crate::{topology, zone_traffic};
 
 const LOG_TARGET: &str = "clew::roles";
 
@@ -108,7 +108,8 @@ impl Server {
             self.surveyor.set_ingester(ingester.handle());
             platform.stages.logs.spawn(|stop| ingester.run(stop));
         }
-        self.start_heartbeats(&metastore, distributor.as_deref())?;
+        self.start_heartbeats(&metastore, distributor.as_deref(), &router)?;
+        self.count_zone_traffic();
         let otlp = distributor.as_deref().map(Distributor::router);
         let queries = querier.as_ref().map(Querier::router);
         Ok(PublicServices {
@@ -285,8 +286,11 @@ impl Server {
             return Ok(None);
         }
         let multitenancy_enabled = config.multitenancy_enabled;
-        let parts =
-            clew_distributor::DistributorDeps { router: router.clone(), multitenancy_enabled };
+        let parts = clew_distributor::DistributorDeps {
+            router: router.clone(),
+            bucket: platform.bucket.clone(),
+            multitenancy_enabled,
+        };
         // It has its own threads, so that decompressing a request does not wait for a flush.
         let deps = Deps { tasks: TaskSpawner::new(platform.cores), ..deps.clone() };
         let distributor = config.distributor.clone().build(deps, parts)?;
@@ -362,6 +366,7 @@ impl Server {
         &self,
         metastore: &Channel,
         distributor: Option<&Distributor>,
+        router: &Arc<ClusterRouter>,
     ) -> Result<(), StartupError> {
         let heartbeats = HeartbeatSender {
             node: self.registration()?,
@@ -371,9 +376,18 @@ impl Server {
             clock: self.deps.clock.clone(),
             leaving: self.leaving.clone(),
             surveyor: self.surveyor.clone(),
+            router: router.clone(),
         };
         self.platform.stages.background.spawn(|stop| heartbeats.run(metastore.clone(), stop));
         Ok(())
+    }
+
+    fn count_zone_traffic(&self) {
+        let (meter, zone) = (self.platform.pool.traffic().clone(), self.config.node.zone.clone());
+        let count = zone_traffic::count(meter, zone, self.topology.subscribe(), self.deps.clone());
+        self.platform.stages.background.spawn(|stop| async move {
+            stop.run_until_stopped(count).await;
+        });
     }
 
     fn registration(&self) -> Result<RegisterNode, StartupError> {

@@ -1,10 +1,14 @@
 //! Finds the leaders of shards for the distributor and the querier, once for each topology.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
-use clew_catalog::{FeatureLevel, NodeInfo, NodeState, RoleSet, SharedTopology, TenantLimits};
+use clew_catalog::{
+    FeatureLevel, NodeInfo, NodeState, RoleSet, SharedTopology, TenantLimits, Topology,
+};
 use clew_cluster_client::ShardClient;
+use clew_distributor::ShardLayout;
 use clew_failure_rules::FailureRuleSet;
 use clew_model::TenantId;
 use clew_net::rpc::ChannelPool;
@@ -26,12 +30,15 @@ pub struct ClusterRouter {
     here: Option<Arc<dyn ShardService>>,
     clock: Clock,
     routes: Mutex<Option<Arc<RoutingTable>>>,
+    /// The revision of the catalog, as of the latest heartbeat.
+    revision: AtomicU64,
 }
 
 struct RoutingTable {
     map: Arc<ShardMap>,
     leaders: BTreeMap<ShardId, clew_distributor::LeaderNode>,
     led_here: BTreeSet<ShardId>,
+    layout: ShardLayout,
     queriers: Arc<[PeerQuerier]>,
     topology: SharedTopology,
     /// Those of a tenant are compiled when its first span arrives.
@@ -47,7 +54,11 @@ impl ClusterRouter {
         clock: Clock,
     ) -> ClusterRouter {
         let (addr, routes) = (addr.to_owned(), Mutex::default());
-        ClusterRouter { topology, pool, addr, here, clock, routes }
+        ClusterRouter { topology, pool, addr, here, clock, routes, revision: AtomicU64::new(0) }
+    }
+
+    pub(crate) fn set_revision(&self, revision: u64) {
+        self.revision.store(revision, Ordering::Relaxed);
     }
 
     pub fn shard_client(&self) -> ShardClient {
@@ -82,8 +93,16 @@ impl ClusterRouter {
         let queriers = self.peer_queriers(&topology);
         let tenants = topology.failure_rules.keys();
         let failure_rules = tenants.map(|tenant| (tenant.clone(), OnceLock::new())).collect();
-        let now =
-            Arc::new(RoutingTable { map, leaders, led_here, queriers, topology, failure_rules });
+        let layout = shard_layout(&topology);
+        let now = Arc::new(RoutingTable {
+            map,
+            leaders,
+            led_here,
+            layout,
+            queriers,
+            topology,
+            failure_rules,
+        });
         *routes = Some(now.clone());
         now
     }
@@ -100,6 +119,19 @@ impl ClusterRouter {
             Some(PeerQuerier { node: info.node.clone(), channel })
         };
         topology.nodes.iter().filter(reads).filter_map(peer).collect()
+    }
+}
+
+fn shard_layout(topology: &Topology) -> ShardLayout {
+    let leads = || topology.shards.values().filter_map(|placement| placement.lead.as_ref());
+    let zone_counts = leads().map(|lead| {
+        let nodes = lead.voters.iter().filter_map(|voter| topology.node_for_replica(*voter));
+        BTreeSet::from_iter(nodes.map(|node| &node.zone).filter(|zone| !zone.is_empty())).len()
+    });
+    ShardLayout {
+        revision: topology.revision,
+        zones: zone_counts.max().unwrap_or(0) as u64,
+        leaders: BTreeSet::from_iter(leads().map(|lead| lead.leader)).len() as u64,
     }
 }
 
@@ -125,6 +157,13 @@ impl clew_distributor::WriteRouter for ClusterRouter {
 
     fn supports_typed_batches(&self) -> bool {
         self.topology.borrow().feature_level >= FeatureLevel::SPAN_TYPES
+    }
+
+    fn shard_layout(&self) -> Option<ShardLayout> {
+        let routes = self.routes();
+        let revision = routes.layout.revision.max(self.revision.load(Ordering::Relaxed));
+        (routes.topology.feature_level >= FeatureLevel::PAYLOADS)
+            .then_some(ShardLayout { revision, ..routes.layout })
     }
 
     fn predates_logs(&self) -> bool {

@@ -21,7 +21,7 @@ use crate::config::{Config, Role};
 use crate::data_dir::DataDir;
 use crate::error::StartupError;
 use crate::internal_router::InternalRouter;
-use crate::ownership::{BucketAccess, BucketOwnership};
+use crate::ownership::{BucketAccess, BucketOwnership, MarkerCheck};
 use crate::stage::ShutdownStages;
 use crate::survey::{Surveyor, SurveyorDeps};
 use crate::topology;
@@ -101,6 +101,9 @@ pub async fn build(
         ownership_check(&config, &members, &deps, &platform.bucket, topology.subscribe());
     if let Some(ownership) = &ownership {
         platform.bucket = platform.bucket.owned_by(Arc::new(ownership.clone()));
+    } else if config.roles.iter().all(|role| *role == Role::Distributor) {
+        let check = MarkerCheck { bucket: platform.bucket.clone(), topology: topology.subscribe() };
+        platform.bucket = platform.bucket.owned_by(Arc::new(check));
     }
     let transport = (platform.transport)(topology::addresses(topology.subscribe()));
     let leaving = StopToken::new();
@@ -133,7 +136,7 @@ pub async fn build(
     })
 }
 
-/// The ownership check, unless the bucket is in memory or unused.
+/// The ownership check, unless the bucket is in memory or the process can do without it.
 fn ownership_check(
     config: &Config,
     members: &[String],

@@ -147,6 +147,10 @@ impl SurveyorInner {
                 .map(|failure| failure.message.chars().take(ERROR_CHARS_MAX).collect())
                 .unwrap_or_default(),
             failing_transfers: condition.has_failing_transfers,
+            payload_error: condition
+                .payload_error
+                .map(|error| error.to_string().chars().take(ERROR_CHARS_MAX).collect())
+                .unwrap_or_default(),
             head_full: condition.is_head_full,
             late_flush_seconds: condition.late_flush.map_or(0, |waited| waited.as_secs()),
             stopped_shards: condition.stopped_shards,

@@ -64,3 +64,7 @@ pub use self::opentelemetry::proto::common;
 
 /// The reason of an `AppendFailure` for a batch that has to be sent again with all its definitions.
 pub const TYPE_EPOCH_ENDED: &str = "type_epoch_ended";
+
+/// The reasons of an `AppendFailure` for a reference whose batch has to be sent itself.
+pub const PAYLOAD_UNREADABLE: &str = "payload_unreadable";
+pub const PAYLOAD_FENCED: &str = "payload_fenced";

@@ -5,6 +5,7 @@ mod connection;
 mod dialer;
 mod failover;
 mod pool;
+mod traffic;
 
 use std::convert::Infallible;
 
@@ -15,6 +16,7 @@ use tower::{Service, ServiceExt};
 
 pub use self::dialer::Dialer;
 pub use self::pool::{ChannelPool, Connector};
+pub use self::traffic::TrafficMeter;
 
 /// The largest message between roles, in bytes: a log entry or a response with its framing.
 pub const MESSAGE_BYTES_MAX: usize = 64 << 20;

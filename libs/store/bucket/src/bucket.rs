@@ -257,6 +257,21 @@ impl Bucket {
         put
     }
 
+    /// Like [`Bucket::put_new`], but with a single request to a remote store. The caller has just
+    /// [checked the owner](Bucket::check_owner), and the object is read before anything relies on it.
+    ///
+    /// # Errors
+    /// After [`BucketError::Unavailable`] the object may exist.
+    pub async fn put_unverified(&self, key: &str, body: Bytes) -> Result<(), BucketError> {
+        // A volume can be unmounted at any moment, and checking it costs little.
+        if self.is_local() {
+            return Box::pin(self.put_new(key, body)).await.map(drop);
+        }
+        key::check(key)?;
+        let (length, attempt) = (body.len() as u64, || self.backend.create(key, body.clone()));
+        self.retrier.run(BucketOperation::Put, key, length, |_| length, attempt).await.map(drop)
+    }
+
     /// Checks that an acknowledged object exists and has the right size.
     async fn verify_upload(&self, key: &str, length: u64) -> Result<PutOutcome, BucketError> {
         let not_stored =

@@ -13,7 +13,7 @@
 //! |---|---|
 //! | 1 to 7 | see [`crate::CatalogCommand::feature_level`] |
 //! | 8 | what release 0.5.0 stores and sends; the counting rules V4 |
-//! | 9 | the name by which senders call the single tenant; [`crate::ConfirmErased`]; [documents](crate::Document) other than the texts of SLOs; deletions that spare some texts of incidents; log records keep the flag `sampled`, and dropped ones leave a mark; the counting rules V5 |
+//! | 9 | the name by which senders call the single tenant; [`crate::ConfirmErased`]; [documents](crate::Document) other than the texts of SLOs; deletions that spare some texts of incidents; log records keep the flag `sampled`, and dropped ones leave a mark; the counting rules V5; span types; [payloads](crate::PayloadKey) |
 
 use clew_model::semconv::CountingRules;
 
@@ -82,6 +82,8 @@ impl FeatureLevel {
     pub const COUNTING_RULES_V5: FeatureLevel = FeatureLevel(9);
     /// Blocks have span types, and thus format 4.
     pub const SPAN_TYPES: FeatureLevel = FeatureLevel(9);
+    /// Log entries may refer to batches in the bucket. Earlier releases would not see those.
+    pub const PAYLOADS: FeatureLevel = FeatureLevel(9);
 
     /// The latest rules by which all nodes of a cluster at this level can count spans.
     pub fn counting_rules(self) -> CountingRules {

@@ -30,4 +30,7 @@ impl Lease {
     /// The lease of the querier that writes checkpoints of rollups. Its progress is the revision up
     /// to which flushes are summed, and may therefore be merged.
     pub const ROLLUP_CHECKPOINTS: &str = "rollup-checkpoints";
+
+    /// The lease of the compactor that deletes flushed [payloads](crate::PayloadKey).
+    pub const PAYLOAD_SWEEP: &str = "payload-sweep";
 }

@@ -53,6 +53,7 @@ mod mute;
 mod object;
 mod object_map;
 mod outcome;
+mod payload;
 mod planner;
 pub mod restore;
 mod sampling;
@@ -122,6 +123,7 @@ pub use outcome::{
     ForgetNodeOutcome, GapOutcome, GenerationOutcome, JobOutcome, LeadershipOutcome, LeaseOutcome,
     LiftQuarantineOutcome, OpenLogOutcome, PlacementOutcome, QuarantineOutcome,
 };
+pub use payload::PayloadKey;
 pub use planner::{
     CompactionOptions, FeatureLevelPlan, NodeLiveness, PlannedJob, SamplingAges,
     plan_feature_level, plan_placements,

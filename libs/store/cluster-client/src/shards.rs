@@ -6,11 +6,13 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use bytes::Bytes;
-use clew_catalog::{ShardId, SharedTopology};
+use clew_catalog::{Incarnation, PayloadKey, ShardId, SharedTopology};
 use clew_model::{ErrorKind, TenantId, TimeInterval, TraceId};
-use clew_net::rpc::{Channel, ChannelPool};
+use clew_net::rpc::{Channel, ChannelPool, MESSAGE_BYTES_MAX};
 use clew_proto::shard::v1::shard_service_client::ShardServiceClient;
-use clew_proto::shard::v1::{FlushRequest, ProbeRequest, probe_request};
+use clew_proto::shard::v1::{
+    FlushRequest, PayloadId, PayloadsRequest, ProbeRequest, probe_request,
+};
 use clew_runtime::{Clock, ServiceError};
 use futures::future::join_all;
 use tokio::sync::watch;
@@ -22,6 +24,9 @@ pub const PROBE_TRACES_MAX: usize = 50_000;
 const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
 
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// A leader itself waits up to ten seconds for its head.
+const PAYLOADS_TIMEOUT: Duration = Duration::from_secs(12);
 
 /// A trace to look for in a shard.
 #[derive(Debug, Clone)]
@@ -73,6 +78,25 @@ impl ShardClient {
         let response = self.clock.timeout(FLUSH_TIMEOUT, flush).await.ok_or_else(timed_out)??;
         let flushed = response.into_inner().shards.pop();
         Ok(flushed.ok_or_else(|| unavailable("it has moved"))?.watermark)
+    }
+
+    /// The payloads that the unflushed entries of a log refer to. With a `fence`, only those of earlier
+    /// revisions, and the log takes no further reference to any of these revisions.
+    ///
+    /// # Errors
+    /// [`ServiceError`] if the shard is unavailable, or its leader cannot read a payload.
+    pub async fn needed_payloads(
+        &self,
+        shard: ShardId,
+        incarnation: Incarnation,
+        fence: Option<u64>,
+    ) -> Result<Vec<PayloadKey>, ServiceError> {
+        let mut leader = self.leader(shard)?.max_decoding_message_size(MESSAGE_BYTES_MAX);
+        let call =
+            leader.payloads(PayloadsRequest { shard: shard.0, incarnation: incarnation.0, fence });
+        let response = self.clock.timeout(PAYLOADS_TIMEOUT, call).await.ok_or_else(timed_out)??;
+        let needed = response.into_inner().needed.into_iter();
+        Ok(needed.map(|PayloadId { revision, random }| PayloadKey { revision, random }).collect())
     }
 
     /// The traces that may have spans in a shard that is probed for them. A shard that does not

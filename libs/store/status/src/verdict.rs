@@ -121,6 +121,7 @@ impl QuorumSurvey<'_> {
             || self.count_shards(ShardHealth::Lost) + self.stopped_shards() > 0
             || self.count_shards(ShardHealth::Starting) > 0
             || status.quarantined_blocks + status.data_gaps > 0
+            || !self.names(|node| !node.report.payload_error.is_empty()).is_empty()
             || !lacks_bucket.is_empty();
         match (self.serving(RoleSet::QUERIER), lacks_spans) {
             (0, _) => Availability::None,

@@ -11,7 +11,7 @@ use axum::body::Body;
 use axum::http::Method;
 use axum::middleware::map_request;
 use clew_access::{ApiToken, CredentialEntry, JwtConfig, Permission};
-use clew_bucket::{Bucket, BucketConfig};
+use clew_bucket::Bucket;
 use clew_catalog::SharedTopology;
 use clew_net::rpc::{Channel, ChannelPool, Dialer};
 use clew_wiring::ClusterRouter;
@@ -40,13 +40,17 @@ fn served_routes() -> BTreeSet<(PortKind, String)> {
     let pool = ChannelPool::new(Dialer::new(&deps.clock, None));
     let router = ClusterRouter::new(topology, pool, "here", None, deps.clock.clone());
     let router = Arc::new(router);
-    let parts =
-        clew_distributor::DistributorDeps { router: router.clone(), multitenancy_enabled: true };
+    let bucket = Bucket::memory(&deps);
+    let parts = clew_distributor::DistributorDeps {
+        router: router.clone(),
+        bucket: bucket.clone(),
+        multitenancy_enabled: true,
+    };
     let distributor = config.distributor.clone().build(deps.clone(), parts).unwrap();
     let parts = clew_querier::QuerierDeps {
         metastore: Channel::local(RoutesBuilder::default().routes()),
         shards: router,
-        bucket: Bucket::open(&BucketConfig::from_url("memory://"), &deps).unwrap(),
+        bucket,
         version: clew_querier::VersionInfo::default(),
         http_client: None,
     };

@@ -24,7 +24,7 @@ const LARGE_REQUEST_BYTES: usize = 128 << 10;
 const FULL_GROUP_FACTOR: usize = 4;
 
 /// A group is also full at this size, as one thread packs it while all its requests wait.
-const GROUP_BYTES_MAX: usize = 32 << 20;
+pub(crate) const GROUP_BYTES_MAX: usize = 32 << 20;
 
 /// The more shards a group has spans for, the more waiting saves, and the longer it may wait.
 const LINGER_PER_SHARD: Duration = Duration::from_millis(10);

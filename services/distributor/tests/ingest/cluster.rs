@@ -8,27 +8,31 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use axum::body::Body;
 use bytes::Bytes;
 use clew_block::TypeStore;
+use clew_bucket::Bucket;
+use clew_bucket::faults::FaultPlan;
+use clew_catalog::PayloadKey;
 use clew_distributor::{
-    Distributor, DistributorConfig, DistributorDeps, DistributorHandle, LeaderNode, TenantRates,
-    WriteRouter,
+    Distributor, DistributorConfig, DistributorDeps, DistributorHandle, LeaderNode, ShardLayout,
+    TenantRates, WriteRouter,
 };
 use clew_model::otlp::{ScanLimits, scan};
 use clew_model::{ErrorKind, TenantId, TraceId, UnixNanos};
 use clew_net::rpc::{Channel, MESSAGE_BYTES_MAX};
-use clew_proto::TYPE_EPOCH_ENDED;
 use clew_proto::query::v1::{LeafRequest, LeafResponse};
 use clew_proto::shard::v1::shard_service_server::{ShardService, ShardServiceServer};
 use clew_proto::shard::v1::{
     AppendFailure, AppendOutcome, AppendRequest, AppendResponse, ArrivalsRequest, ArrivalsResponse,
-    CutRequest, CutResponse, FlushRequest, FlushResponse, ProbeRequest, ProbeResponse, ShardBatch,
-    append_outcome,
+    CutRequest, CutResponse, FlushRequest, FlushResponse, LogEntry, PayloadId, PayloadsRequest,
+    PayloadsResponse, ProbeRequest, ProbeResponse, ShardBatch, append_outcome,
 };
+use clew_proto::{PAYLOAD_UNREADABLE, TYPE_EPOCH_ENDED};
 use clew_ring::{MapGeneration, Ring, ShardId, ShardMap};
 use clew_runtime::clock::ManualTime;
 use clew_runtime::{Deps, MetricsRegistry, Rng, ServiceError, TaskSpawner};
 use http::{Request, StatusCode};
 use http_body_util::BodyExt;
 use parking_lot::Mutex;
+use prost::Message as _;
 use tokio::sync::Semaphore;
 use tonic::Status;
 use tower::ServiceExt;
@@ -52,6 +56,8 @@ pub(crate) struct StoredBatch {
     pub(crate) tenant: String,
     pub(crate) fallback: bool,
     pub(crate) received: u64,
+    /// Where it was read from, unless it was in the call.
+    pub(crate) payload: Option<PayloadId>,
     /// The size of its typed form, if it has one.
     pub(crate) typed_bytes: usize,
     pub(crate) traces: Bytes,
@@ -199,6 +205,7 @@ impl FakeShards {
             tenant: batch.tenant,
             fallback: batch.fallback,
             received: batch.received_unix_nanos,
+            payload: request.reference.and_then(|reference| reference.payload),
             typed_bytes: batch.typed.len(),
             traces: raw,
             spans,
@@ -208,7 +215,7 @@ impl FakeShards {
 }
 
 /// One service for all shards; the request names the shard.
-struct FakeShardService(Arc<FakeShards>);
+struct FakeShardService(Arc<FakeShards>, Bucket);
 
 type RpcResult<T> = Result<tonic::Response<T>, Status>;
 
@@ -220,7 +227,18 @@ fn to_append_failure(status: Status) -> AppendFailure {
 }
 
 impl FakeShardService {
-    async fn append_one(&self, request: ShardBatch) -> Result<(), Status> {
+    async fn append_one(&self, mut request: ShardBatch) -> Result<(), Status> {
+        if let Some(at) = request.reference {
+            assert!(request.batch.is_none());
+            let PayloadId { revision, random } = at.payload.unwrap();
+            let key = PayloadKey { revision, random }.to_string();
+            let bytes = self.1.get_range(&key, at.offset..at.offset + at.length).await;
+            let bytes = bytes.map_err(|error| {
+                ServiceError::new(ErrorKind::Unavailable, PAYLOAD_UNREADABLE, error.to_string())
+            })?;
+            assert_eq!(clew_model::hash::hash(0, &bytes), at.checksum);
+            request.batch = LogEntry::decode(bytes).unwrap().batches.pop();
+        }
         let behaviour = self.0.state.lock().behaviours.get(&request.shard).cloned();
         self.0.arrived.add_permits(1);
         match behaviour.unwrap_or_default() {
@@ -273,6 +291,10 @@ impl ShardService for FakeShardService {
         Err(Status::unimplemented("append only"))
     }
 
+    async fn payloads(&self, _: tonic::Request<PayloadsRequest>) -> RpcResult<PayloadsResponse> {
+        Err(Status::unimplemented("append only"))
+    }
+
     async fn flush(&self, _: tonic::Request<FlushRequest>) -> RpcResult<FlushResponse> {
         Err(Status::unimplemented("append only"))
     }
@@ -304,6 +326,10 @@ impl WriteRouter for FakeRouter {
         !self.shards.state.lock().predates_types
     }
 
+    fn shard_layout(&self) -> Option<ShardLayout> {
+        self.supports_typed_batches().then_some(ShardLayout { revision: 1, zones: 3, leaders: 2 })
+    }
+
     fn rates(&self, tenant: &TenantId) -> TenantRates {
         self.rates.lock().get(tenant).copied().unwrap_or_default()
     }
@@ -313,6 +339,7 @@ impl WriteRouter for FakeRouter {
 pub(crate) struct Cluster {
     pub(crate) shards: Arc<FakeShards>,
     pub(crate) rates: Rates,
+    pub(crate) bucket_faults: FaultPlan,
     pub(crate) time: ManualTime,
     pub(crate) metrics: MetricsRegistry,
     pub(crate) distributor: Distributor,
@@ -349,8 +376,13 @@ impl Cluster {
         multitenancy_enabled: bool,
         config: DistributorConfig,
     ) -> Cluster {
+        let (time, tasks) = (ManualTime::at(EPOCH), TaskSpawner::new(2));
+        let (clock, rng) = (time.clock(), Rng::seeded(1));
+        let deps = Deps { clock, rng, tasks: tasks.clone(), ..Deps::system(1) };
+        let bucket_faults = FaultPlan::new();
+        let bucket = Bucket::memory(&deps).with_faults(&bucket_faults, &deps.clock);
         let shards = Arc::new(FakeShards::new());
-        let service = ShardServiceServer::new(FakeShardService(shards.clone()))
+        let service = ShardServiceServer::new(FakeShardService(shards.clone(), bucket.clone()))
             .max_decoding_message_size(MESSAGE_BYTES_MAX);
         let map = MapGeneration::uniform(GENERATION, shard_count).unwrap();
         let rates = Rates::default();
@@ -360,13 +392,10 @@ impl Cluster {
             rates: rates.clone(),
             channel: Channel::local(service),
         });
-        let (time, tasks) = (ManualTime::at(EPOCH), TaskSpawner::new(2));
-        let (clock, rng) = (time.clock(), Rng::seeded(1));
-        let deps = Deps { clock, rng, tasks: tasks.clone(), ..Deps::system(1) };
         let metrics = deps.metrics.clone();
         let distributor =
-            config.build(deps, DistributorDeps { router, multitenancy_enabled }).unwrap();
-        Cluster { shards, rates, time, metrics, distributor, map, tasks }
+            config.build(deps, DistributorDeps { router, bucket, multitenancy_enabled }).unwrap();
+        Cluster { shards, rates, bucket_faults, time, metrics, distributor, map, tasks }
     }
 
     pub(crate) fn handle(&self) -> DistributorHandle {

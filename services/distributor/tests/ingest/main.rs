@@ -14,6 +14,7 @@ mod hostile;
 mod http;
 mod limits;
 mod otlp;
+mod payloads;
 mod redaction;
 mod routing;
 mod types;

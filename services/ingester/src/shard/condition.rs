@@ -2,13 +2,14 @@
 
 use std::time::Duration;
 
+use crate::PayloadError;
 use crate::hosting::HostedShards;
 
 /// How long after `flush.age_max` a flush counts as late.
 const FLUSH_GRACE: Duration = Duration::from_secs(300);
 
 /// The state of the shards that an ingester leads.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct IngesterCondition {
     /// Whether the memory for heads is full, so that spans are refused.
     pub is_head_full: bool,
@@ -18,6 +19,8 @@ pub struct IngesterCondition {
     pub stopped_shards: u32,
     /// Whether the leader transfers of a shard keep failing.
     pub has_failing_transfers: bool,
+    /// Why the head of a shard waits for a payload.
+    pub payload_error: Option<PayloadError>,
 }
 
 impl HostedShards {
@@ -34,6 +37,7 @@ impl HostedShards {
             has_failing_transfers: shards
                 .iter()
                 .any(|(_, shard)| shard.group.status().has_failing_transfers),
+            payload_error: shards.iter().find_map(|(_, shard)| shard.payloads.stall()),
             stopped_shards: u32::try_from(any.metrics.registering_stopped.get()).unwrap_or(0),
         }
     }

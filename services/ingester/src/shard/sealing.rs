@@ -22,7 +22,7 @@ const TENANTS_MAX: usize = 8_192;
 
 impl Shard {
     /// Updates the gauge of how long the oldest spans have waited for a flush.
-    pub(super) fn update_unflushed_age(&self) {
+    pub(crate) fn update_unflushed_age(&self) {
         let (from, first_at) = self.head.oldest();
         let now = self.deps.clock.monotonic();
         let since = self.waiting.lock().since(from, first_at);
@@ -31,7 +31,7 @@ impl Shard {
     }
 
     /// Hands drained segments to the flush, and frees flushed ones.
-    pub(super) fn release_segments(&self) {
+    pub(crate) fn release_segments(&self) {
         let now = self.deps.clock.monotonic();
         if self.head.end_due_drains(now) {
             self.sealed.notify_one();

@@ -186,7 +186,7 @@ impl RunningIngester {
         shard: u32,
         batch: Batch,
     ) -> Result<(u64, u64), AppendFailure> {
-        let batches = vec![ShardBatch { shard, batch: Some(batch) }];
+        let batches = vec![ShardBatch { shard, batch: Some(batch), reference: None }];
         let request = AppendRequest { batches, patience_millis: 60_000 };
         let outcomes = self.client.append(request).await.unwrap().into_inner().outcomes;
         assert_eq!(outcomes.len(), 1);

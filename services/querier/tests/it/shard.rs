@@ -346,6 +346,13 @@ impl ShardService for FakeShard {
         Err(Status::unimplemented("a querier does not probe"))
     }
 
+    async fn payloads(
+        &self,
+        _: Request<PayloadsRequest>,
+    ) -> Result<Response<PayloadsResponse>, Status> {
+        Err(Status::unimplemented("a querier deletes no payloads"))
+    }
+
     async fn flush(&self, _: Request<FlushRequest>) -> Result<Response<FlushResponse>, Status> {
         Err(Status::unimplemented("a querier does not flush"))
     }

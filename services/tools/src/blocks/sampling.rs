@@ -150,7 +150,7 @@ async fn fetch_api_rules(
     metastore: &MetastoreConnection,
     tenant: &TenantId,
 ) -> Result<Option<SamplingRuleSet>, String> {
-    let MetastoreConnection { addr, channel } = metastore;
+    let MetastoreConnection { addr, channel, .. } = metastore;
     let request = SamplingRequest { tenant: tenant.to_string() };
     let known = CompactionServiceClient::new(channel.clone()).sampling(request).await;
     let known =

@@ -7,11 +7,15 @@ use clew_catalog::{EvidenceKey, InvariantViolation, ObjectKey, ObjectMeta};
 use clew_model::TenantId;
 use clew_model::time::format_rfc3339;
 
+use super::payloads::PayloadFindings;
 use crate::blocks::QuarantineRow;
 
 const INCONSISTENT: &str = "the catalog is inconsistent";
 const QUARANTINED: &str = "some blocks are quarantined, so queries lack their spans: restore their \
                            objects, and run `clew fsck --verify --repair`";
+
+const PAYLOADS_LOST: &str = "some payloads are lost: call /flush while the leaders of their shards still have \
+                             the spans, or restore the objects";
 
 /// What is wrong with an object or a block.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -68,6 +72,7 @@ pub(super) struct FsckReport {
     pub(super) backups: usize,
     pub(super) broken: Vec<BrokenObject>,
     pub(super) broken_evidence: Vec<(EvidenceKey, ObjectDamage)>,
+    pub(super) payloads: PayloadFindings,
     /// The blocks that are quarantined.
     pub(super) suspects: Vec<QuarantineFinding>,
     pub(super) ahead: Option<String>,
@@ -153,6 +158,9 @@ impl FsckReport {
         if !self.broken.is_empty() || !self.broken_evidence.is_empty() || self.ahead.is_some() {
             return Err("the catalog and the bucket differ".to_owned());
         }
+        if !self.payloads.broken.is_empty() {
+            return Err(PAYLOADS_LOST.to_owned());
+        }
         if self.suspects.iter().any(|suspect| suspect.is_intact) {
             return Err("some quarantined blocks are intact: --repair releases them".to_owned());
         }
@@ -176,6 +184,9 @@ impl FsckReport {
                 "{missing} objects are missing from the bucket: once restored, queries read them again"
             ));
         }
+        if !self.payloads.broken.is_empty() {
+            return Err(PAYLOADS_LOST.to_owned());
+        }
         if !self.broken_evidence.is_empty() {
             let advice = "restore its objects, or unpin or delete its traces";
             return Err(format!("some evidence is broken: {advice}"));
@@ -197,6 +208,9 @@ impl FsckReport {
         for (key, damage) in &self.broken_evidence {
             print(&format!("broken {key} of {}: {damage}\n", key.tenant));
         }
+        for payload in &self.payloads.broken {
+            print(&format!("broken {payload}\n"));
+        }
         for QuarantineFinding { row, is_intact } in &self.suspects {
             let (key, tenant, since) = (row.object, &row.block.tenant, format_rfc3339(row.at));
             let reason = row.reason.replace(['\n', '\t'], " ");
@@ -214,6 +228,14 @@ impl FsckReport {
                 "the catalog is older than the bucket, or still incomplete after a restore: {name}\n"
             ));
         }
+        if self.payloads.listed > 0 {
+            print(&format!("{} payloads with recent spans\n", self.payloads.listed));
+            if let unchecked @ 1.. = self.payloads.unchecked {
+                print(&format!(
+                    "the payloads of {unchecked} shards are not checked, as their leaders do not answer\n"
+                ));
+            }
+        }
         print(&format!(
             "{} objects in the bucket, {} live, {} pending or already replaced, {} orphans, {} \
              foreign, {} broken, {} backups of the catalog, {} quarantined blocks\n",
@@ -222,7 +244,7 @@ impl FsckReport {
             self.waiting,
             self.orphans.len(),
             self.foreign.len(),
-            self.broken.len() + self.broken_evidence.len(),
+            self.broken.len() + self.broken_evidence.len() + self.payloads.broken.len(),
             self.backups,
             self.suspects.len(),
         ));

@@ -295,6 +295,7 @@ macro_rules! shard_service {
 shard_service! {
     append(AppendRequest) -> AppendResponse;
     flush(FlushRequest) -> FlushResponse;
+    payloads(clew_proto::shard::v1::PayloadsRequest) -> clew_proto::shard::v1::PayloadsResponse;
     arrivals(clew_proto::shard::v1::ArrivalsRequest) -> clew_proto::shard::v1::ArrivalsResponse;
     probe(clew_proto::shard::v1::ProbeRequest) -> clew_proto::shard::v1::ProbeResponse;
 }

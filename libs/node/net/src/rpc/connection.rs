@@ -5,6 +5,7 @@
 use std::io::{Error, ErrorKind, IoSlice, Result};
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::{Context, Poll};
 
 use clew_runtime::RateLimitedLog;
@@ -29,11 +30,22 @@ pub(super) struct DialTarget {
     addr: String,
     log_limiter: Arc<RateLimitedLog>,
     refusal: Mutex<Option<String>>,
+    /// Counts what is sent and received.
+    bytes: Arc<AtomicU64>,
 }
 
 impl DialTarget {
-    pub(super) fn new(addr: &str, log_limiter: Arc<RateLimitedLog>) -> DialTarget {
-        DialTarget { addr: addr.to_owned(), log_limiter, refusal: Mutex::default() }
+    pub(super) fn new(
+        addr: &str,
+        log_limiter: Arc<RateLimitedLog>,
+        bytes: Arc<AtomicU64>,
+    ) -> DialTarget {
+        DialTarget { addr: addr.to_owned(), log_limiter, refusal: Mutex::default(), bytes }
+    }
+
+    fn count(&self, bytes: usize) -> usize {
+        self.bytes.fetch_add(bytes as u64, Ordering::Relaxed);
+        bytes
     }
 
     pub(super) fn addr(&self) -> &str {
@@ -87,6 +99,7 @@ impl NodeConnection {
 
     /// Checks the first bytes for a TLS alert on a plain-text connection.
     fn on_read(&mut self, bytes: &[u8]) -> Result<()> {
+        self.target.count(bytes.len());
         if self.is_accepted || bytes.is_empty() {
             return Ok(());
         }
@@ -150,7 +163,7 @@ impl AsyncWrite for NodeConnection {
     fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<Result<usize>> {
         let this = self.get_mut();
         let result = Pin::new(&mut this.wire).poll_write(cx, buf);
-        this.on_write(cx, result)
+        this.on_write(cx, result).map_ok(|written| this.target.count(written))
     }
 
     fn poll_write_vectored(
@@ -160,7 +173,7 @@ impl AsyncWrite for NodeConnection {
     ) -> Poll<Result<usize>> {
         let this = self.get_mut();
         let result = Pin::new(&mut this.wire).poll_write_vectored(cx, bufs);
-        this.on_write(cx, result)
+        this.on_write(cx, result).map_ok(|written| this.target.count(written))
     }
 
     fn is_write_vectored(&self) -> bool {

@@ -19,7 +19,7 @@ use tower::ServiceExt;
 use tower::util::BoxCloneSyncService;
 
 use super::connection::{DialTarget, NodeConnection, ONLY_PLAINTEXT};
-use super::{BoxError, Channel};
+use super::{BoxError, Channel, TrafficMeter};
 use crate::tls::TlsCredentials;
 
 /// How long a DNS look-up may take. Resolvers repeat a lost query only after five seconds.
@@ -34,13 +34,14 @@ pub struct Dialer {
     clock: Clock,
     credentials: Option<TlsCredentials>,
     log_limiter: Arc<RateLimitedLog>,
+    pub(super) traffic: TrafficMeter,
 }
 
 impl Dialer {
     /// Connects with these certificates, or in plain text where there are none.
     pub fn new(clock: &Clock, credentials: Option<TlsCredentials>) -> Dialer {
         let log_limiter = Arc::new(RateLimitedLog::new(clock));
-        Dialer { clock: clock.clone(), credentials, log_limiter }
+        Dialer { clock: clock.clone(), credentials, log_limiter, traffic: TrafficMeter::default() }
     }
 
     /// Connects in plain text.
@@ -59,7 +60,8 @@ impl Dialer {
             let message = format!("invalid address {addr:?}: {error}");
             ServiceError::new(ErrorKind::Invalid, "bad_address", message)
         })?;
-        let target = Arc::new(DialTarget::new(addr, self.log_limiter.clone()));
+        let bytes = self.traffic.counter(addr);
+        let target = Arc::new(DialTarget::new(addr, self.log_limiter.clone(), bytes));
         let (dialer, dialed) = (self.clone(), target.clone());
         let connector = tower::service_fn(move |_: Uri| {
             let (dialer, target) = (dialer.clone(), dialed.clone());

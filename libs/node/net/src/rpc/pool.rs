@@ -7,7 +7,7 @@ use std::sync::Arc;
 use clew_runtime::ServiceError;
 use parking_lot::RwLock;
 
-use super::{Channel, Dialer};
+use super::{Channel, Dialer, TrafficMeter};
 
 /// The maximum number of pooled connections. Beyond it, the pool is cleared and refills on demand.
 const ADDRESSES_MAX: usize = 8_192;
@@ -20,6 +20,7 @@ pub type Connector = Arc<dyn Fn(&str) -> Result<Channel, ServiceError> + Send + 
 pub struct ChannelPool {
     channels: Arc<RwLock<PooledChannels>>,
     connect: Connector,
+    traffic: TrafficMeter,
 }
 
 #[derive(Debug, Default)]
@@ -37,12 +38,21 @@ impl std::fmt::Debug for ChannelPool {
 impl ChannelPool {
     /// A pool without connections, which are made by `dialer`.
     pub fn new(dialer: Dialer) -> ChannelPool {
-        ChannelPool::with_connector(Arc::new(move |addr| dialer.connect(addr)))
+        let traffic = dialer.traffic.clone();
+        ChannelPool {
+            traffic,
+            ..ChannelPool::with_connector(Arc::new(move |addr| dialer.connect(addr)))
+        }
     }
 
     /// A pool without connections, that makes them with `connect`.
     pub fn with_connector(connect: Connector) -> ChannelPool {
-        ChannelPool { channels: Arc::default(), connect }
+        ChannelPool { channels: Arc::default(), connect, traffic: TrafficMeter::default() }
+    }
+
+    /// Only counts the connections of a [`Dialer`].
+    pub fn traffic(&self) -> &TrafficMeter {
+        &self.traffic
     }
 
     /// Keeps calls to this process's own address inside it.

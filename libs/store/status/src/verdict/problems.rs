@@ -33,6 +33,7 @@ impl QuorumSurvey<'_> {
             outage,
             self.missing_role(RoleSet::DISTRIBUTOR, "distributor"),
             self.missing_role(RoleSet::QUERIER, "querier"),
+            self.unreadable_payloads(),
             self.failing_bucket().or_else(|| self.unwritable_bucket()),
             self.stopped(),
             self.full_heads(),
@@ -150,6 +151,17 @@ impl QuorumSurvey<'_> {
             let advice = format!("If this lasts, read the log of {}.", list(&starting, "or"));
             Some(problem(format!("no {name} is ready yet"), advice, "ClewNotReady"))
         }
+    }
+
+    fn unreadable_payloads(&self) -> Option<ClusterProblem> {
+        let nodes = non_empty(self.names(|node| !node.report.payload_error.is_empty()))?;
+        let mut errors = self.survey.nodes.iter().map(|node| &node.report.payload_error);
+        let error = errors.find(|error| !error.is_empty()).cloned();
+        let summary =
+            format!("shards on {} wait for recent spans from the bucket", list(&nodes, "and"));
+        let advice = "Repair the bucket, or restore the object. Until then, these shards take new \
+                      spans, but answer no queries.";
+        Some(ClusterProblem { error, ..problem(summary, advice, "ClewPayloadUnreadable") })
     }
 
     fn failing_bucket(&self) -> Option<ClusterProblem> {

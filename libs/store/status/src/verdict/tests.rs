@@ -278,7 +278,13 @@ fn a_stopped_node_without_data_matters_only_if_it_was_the_last_of_its_role() {
 fn every_problem_has_its_effect_and_a_runbook() {
     use Availability::{Full, Partial};
     type Fault = fn(&mut TestCluster);
-    let faults: [(Fault, &str, Availability, Availability); 13] = [
+    let faults: [(Fault, &str, Availability, Availability); 14] = [
+        (
+            |it| it.report(1).payload_error = "gone".to_owned(),
+            "ClewPayloadUnreadable",
+            Full,
+            Partial,
+        ),
         (|it| it.report(1).bucket_error = "denied".to_owned(), "ClewBucketErrors", Full, Partial),
         (|it| it.report(1).head_full = true, "ClewHeadsFull", Partial, Full),
         (|it| it.report(1).stopped_shards = 1, "ClewRegisteringStopped", Partial, Partial),
