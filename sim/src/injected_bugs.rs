@@ -14,7 +14,7 @@ use crate::fault_kind::TargetedFault;
 pub const DETECTION_SEEDS_MAX: u64 = 12;
 
 /// Name and meaning of every injected bug.
-pub const INJECTED_BUGS: [(&str, &str); 65] = [
+pub const INJECTED_BUGS: [(&str, &str); 69] = [
     ("bug::ack_before_commit", "a batch is acknowledged before it is committed"),
     ("bug::log_not_synced", "an append to the log is not synced"),
     ("bug::vote_not_saved", "a vote is not saved"),
@@ -24,6 +24,10 @@ pub const INJECTED_BUGS: [(&str, &str); 65] = [
     ("bug::seal_too_far", "a flush is registered for more than it holds"),
     ("bug::seal_in_type_epoch", "a segment ends although later batches use its definitions"),
     ("bug::accept_ended_type_epoch", "a batch is accepted although its definitions are gone"),
+    ("bug::early_payload_cleanup", "a payload is deleted before its batches are flushed"),
+    ("bug::late_payload_reference", "a reference is accepted although its payload may be deleted"),
+    ("bug::skip_payload", "a new leader skips a payload that it cannot read"),
+    ("bug::erasure_spares_payloads", "a deletion is done while payloads still have its spans"),
     ("bug::cut_without_flushed", "a query misses the segments that were flushed since its cut"),
     ("bug::list_drained_first", "drained traces are listed before their flush is registered"),
     ("bug::no_drain", "a flush does not wait for the rest of its traces"),

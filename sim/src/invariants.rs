@@ -10,6 +10,7 @@ use clew_wiring::Role;
 
 use crate::cluster::SimCluster;
 use crate::network::HostName;
+use crate::payloads::check_needed_payloads;
 
 /// Commands within [`WINDOW`]: several times what a cluster of this size needs on its worst days.
 const COMMANDS_MAX: u64 = 600;
@@ -61,6 +62,7 @@ impl InvariantChecker {
                     ("I3", has_changed.then(|| check_flushes(state))),
                     ("P5", is_newest.then(|| check_listed_objects(state, cluster))),
                     ("I4", is_newest.then(|| check_purges(state, cluster))),
+                    ("Y1", is_newest.then(|| check_needed_payloads(state, cluster))),
                     ("I5", Some(check_read_objects(cluster))),
                     ("I6", has_changed.then(|| self.check_span_counts(state, is_newest))),
                     ("I8", is_newest.then(|| self.check_command_rate(state, cluster))),

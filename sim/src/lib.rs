@@ -32,6 +32,7 @@ mod network;
 mod node;
 mod noisy_tenant;
 mod outage;
+mod payloads;
 mod pins;
 mod quiet_period;
 mod raft_link;

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use clew_bucket::simulated::SimulatedStore;
 use clew_catalog::{CatalogState, ObjectKey};
+use clew_distributor::PayloadMode;
 use clew_net::rpc::Channel;
 use clew_raft::GroupOptions;
 use clew_runtime::units::HumanDuration;
@@ -29,6 +30,7 @@ use crate::ledger::{SAMPLED_TENANT, SPANS_PER_TRACE, SimLedger};
 use crate::log_records::{self, LogLedger, has_logs};
 use crate::network::{HostName, SimNetwork};
 use crate::node::{NodeEnvironment, SimNode};
+use crate::payloads::{PayloadScenario, has_payloads};
 use crate::pins::{PinLedger, has_pins};
 use crate::quiet_period::QuietPeriod;
 use crate::restore::{RestoreScenario, has_restore};
@@ -184,6 +186,9 @@ async fn simulate(options: &SimOptions, polls: PollCounter) -> std::io::Result<S
     // In the other runs, queries and merges have to deal with every retry.
     let drops_retries = !options.seed.is_multiple_of(4) && options.injected_bug.is_none();
     settings.ingester.retry_window = HumanDuration::seconds(if drops_retries { 10 } else { 0 });
+    if has_payloads(options) {
+        settings.distributor.payloads = PayloadMode::Bucket;
+    }
     let env = NodeEnvironment {
         began,
         network: network.clone(),
@@ -383,6 +388,10 @@ impl Simulation {
         }
         // Later scenarios restart the nodes, which would hide what they have leaked.
         Box::pin(QuietPeriod { cluster: &self.cluster, actors: &self.actors, chaos }.check()).await;
+        if has_payloads(options) {
+            let Simulation { cluster, actors, metastore, .. } = &*self;
+            Box::pin(PayloadScenario { cluster, actors, metastore }.check()).await;
+        }
         Box::pin(self.actors.check_span_parts(&self.cluster)).await;
         Box::pin(self.actors.check_long_outage(&self.cluster)).await;
         if has_sampled_calls(options.seed) {

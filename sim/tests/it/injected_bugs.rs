@@ -11,6 +11,10 @@ fn cheapest_options(name: &str) -> &'static str {
         "ack_before_commit" | "forget_removed" | "index_covers_all" | "purge_first"
         | "seal_too_far" | "trust_own_clock" | "uploads_in_queue" => "--layout single",
         "seal_in_type_epoch" | "accept_ended_type_epoch" => "--layout single --from 2",
+        "early_payload_cleanup" => "--layout single",
+        "late_payload_reference" | "skip_payload" | "erasure_spares_payloads" => {
+            "--layout single --seconds 5"
+        }
         "any_bucket" => "--layout single --from 13",
         "cut_without_flushed" => "--layout single --from 3",
         "list_drained_first" | "unknown_is_new" => "--layout single --from 2",
