@@ -171,7 +171,7 @@ RULES = [
     ("service.type", words("ClusterIP", "NodePort", "LoadBalancer")),
     ("externalTrafficPolicy", words("", "Cluster", "Local")),
     ("sessionAffinity", words("", "None", "ClientIP")),
-    ("trafficDistribution", words("", "PreferClose", "PreferSameZone", "PreferSameNode")),
+    ("trafficDistribution", words("", "Any", "PreferClose", "PreferSameZone", "PreferSameNode")),
     ("loadBalancerSourceRanges", TEXTS),
     ("autoscaling.type", words("hpa", "keda")),
     ("minReplicas", {"type": "integer", "minimum": 1}),

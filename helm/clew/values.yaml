@@ -312,8 +312,9 @@ single:
     loadBalancerSourceRanges: []
     externalTrafficPolicy: ""
     sessionAffinity: ""
-    # -- `PreferClose` keeps connections in the zone of the client if it has a ready pod. Needs
-    # Kubernetes 1.31; 1.34 also has `PreferSameZone` and `PreferSameNode`.
+    # -- `PreferClose` keeps connections in the zone of the client if it has a ready pod, and `Any`
+    # does not. Empty: the former for distributors, and the latter for other roles. Needs Kubernetes
+    # 1.31; 1.34 also has `PreferSameZone` and `PreferSameNode`.
     trafficDistribution: ""
   autoscaling: &noScaling
     # -- Not supported for this role: its pods hold data. Change `replicas` instead.

@@ -148,7 +148,6 @@
 {{- $_ := set $config $section $read -}}
 {{- end -}}
 {{- end -}}
-{{- if eq .role "distributor" }}{{ $_ := unset $config "bucket" }}{{ end -}}
 {{- toYaml $config | sha256sum -}}
 {{- end -}}
 

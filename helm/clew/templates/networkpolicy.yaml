@@ -83,7 +83,7 @@ spec:
             matchExpressions:
               - {key: app.kubernetes.io/component, operator: In, values: [{{ join ", " $called }}]}
     {{- end }}
-    {{- if and (include "clew.bucketIsRemote" $root) (has $role (list "single" "metastore" "ingester" "compactor" "querier")) }}
+    {{- if and (include "clew.bucketIsRemote" $root) (has $role (append $nodes "single")) }}
     # The bucket, and the service that provides its credentials.
     - ports:
         {{- range include "clew.bucketPorts" $root | splitList " " }}

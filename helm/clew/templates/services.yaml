@@ -27,8 +27,12 @@ spec:
   {{- with $service.sessionAffinity }}
   sessionAffinity: {{ . }}
   {{- end }}
-  {{- with $service.trafficDistribution }}
-  trafficDistribution: {{ . }}
+  {{- $distribution := $service.trafficDistribution }}
+  {{- if and (not $distribution) (eq $role "distributor") (semverCompare ">=1.31-0" $root.Capabilities.KubeVersion.Version) }}
+  {{- $distribution = ternary "PreferSameZone" "PreferClose" (semverCompare ">=1.35-0" $root.Capabilities.KubeVersion.Version) }}
+  {{- end }}
+  {{- if and $distribution (ne $distribution "Any") }}
+  trafficDistribution: {{ $distribution }}
   {{- end }}
   {{- with $service.loadBalancerClass }}
   loadBalancerClass: {{ . }}

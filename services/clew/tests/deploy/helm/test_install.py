@@ -73,11 +73,12 @@ def test_helm_test_finds_its_log_and_uninstall_leaves_only_volumes(helm, new_rel
     assert release.volumes() == volumes != {}
 
 
-def test_distributors_can_prefer_their_zone(new_release):
-    release = new_release().install(BUCKET, {"distributor": {"service": {"trafficDistribution": "PreferClose"}}})
+def test_senders_stay_in_their_zone(new_release):
+    release = new_release().install(BUCKET)
     services = release.objects("Service")
     preferences = {name: each["spec"].get("trafficDistribution") for name, each in services.items()}
-    assert {name: each for name, each in preferences.items() if each} == {"clew-distributor": "PreferClose"}
+    assert preferences.pop("clew-distributor") in ("PreferClose", "PreferSameZone")
+    assert not any(preferences.values())
 
 
 def test_nothing_advises_scaling_with_kubectl():

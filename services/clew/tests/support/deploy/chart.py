@@ -37,15 +37,16 @@ def helm(*arguments, values=None):
 
 
 @functools.cache
-def _render(values, release, namespace):
-    done = helm("template", release, str(CHART), "--namespace", namespace, values=json.loads(values))
+def _render(values, release, namespace, kubernetes):
+    version = ["--kube-version", kubernetes] if kubernetes else []
+    done = helm("template", release, str(CHART), "--namespace", namespace, *version, values=json.loads(values))
     assert done.returncode == 0, done.stderr
     return done.stdout
 
 
-def render(values=None, release="clew", namespace="tracing"):
+def render(values=None, release="clew", namespace="tracing", kubernetes=None):
     """All objects of a release."""
-    text = _render(json.dumps(values or {}, sort_keys=True), release, namespace)
+    text = _render(json.dumps(values or {}, sort_keys=True), release, namespace, kubernetes)
     loader = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
     return [each for each in yaml.load_all(text, loader) if each]
 
