@@ -177,6 +177,20 @@ def writes():
             latency("Sync of the log", "clew_raft_log_sync_seconds",
                     told="All shards of a process share each synced write."),
         ]),
+        ("Between zones", [
+            panel("Bytes between nodes, by zone", (rate("clew_rpc_bytes_total", "zone"), "{{zone}}"), unit="Bps",
+                  told="Clouds charge for those to another zone. A zone is unknown without node.zone."),
+            panel("Bytes per span between zones",
+                  (rate("clew_rpc_bytes_total", more='zone="other"') + " / "
+                   + rate("clew_distributor_spans_received_total"), "bytes"), unit="bytes"),
+            panel("Bytes of batches", (rate("clew_distributor_payload_bytes_total"), "through the bucket"),
+                  (rate("clew_ingester_log_bytes_total"), "in the logs"), unit="Bps"),
+            panel("Payloads", (rate("clew_distributor_payloads_total"), "uploaded"),
+                  (rate("clew_distributor_payload_failures_total"), "failed"), unit="ops",
+                  told="After a failure, batches go into the logs for a while."),
+            panel("Requests to the bucket", (rate("clew_storage_requests_total", "operation"), "{{operation}}"),
+                  unit="reqps"),
+        ]),
         ("Written to the bucket", [
             panel("Spans", (rate("clew_ingester_spans_total"), "into memory"),
                   (rate("clew_ingester_flushed_spans_total"), "into the bucket"), unit="ops"),

@@ -172,6 +172,10 @@ def causes():
               "Clew: the catalog is older than the log of a shard",
               "{{ $labels.instance }} has stopped {{ $value }} shards, because continuing would lose "
               "spans.", "1m"),
+        alert("ClewPayloadUnreadable", "page", "clew_ingester_payload_stalled > 0",
+              "Clew: a shard waits for recent spans from the bucket",
+              "The leader of shard {{ $labels.shard }} on {{ $labels.instance }} cannot read a payload. "
+              "Queries are incomplete until it can.", "1m"),
         alert("ClewCatalogBackupOld", "ticket", f"{backup_old} or {backup_never}",
               "Clew: the catalog is not backed up",
               "{{ if eq $value 0.0 }}There is no backup{{ else }}The last backup is "

@@ -135,6 +135,16 @@ groups:
       description: '{{ $labels.instance }} has stopped {{ $value }} shards, because continuing would lose
         spans.'
       runbook_url: docs/runbooks.md#clewregisteringstopped
+  - alert: ClewPayloadUnreadable
+    expr: clew_ingester_payload_stalled > 0
+    for: 1m
+    labels:
+      severity: page
+    annotations:
+      summary: 'Clew: a shard waits for recent spans from the bucket'
+      description: The leader of shard {{ $labels.shard }} on {{ $labels.instance }} cannot read a payload.
+        Queries are incomplete until it can.
+      runbook_url: docs/runbooks.md#clewpayloadunreadable
   - alert: ClewCatalogBackupOld
     expr: time() - (max by (cluster, namespace) (clew_metastore_backup_timestamp_seconds) > 0) > 3600
       or (max by (cluster, namespace) (clew_metastore_backup_timestamp_seconds) == 0 and on (cluster,

@@ -77,6 +77,7 @@ CASES = {
         # A shard that waits for its age, flushes, and waits again.
         {s("clew_ingester_unflushed_age_seconds", shard="3"): "0 60 90 30 " * 75}, 60),
     "ClewRegisteringStopped": levels("clew_ingester_registering_stopped", 1, 0),
+    "ClewPayloadUnreadable": levels("clew_ingester_payload_stalled", 1, 0),
     # The newest backup is from the first minute; another leader makes one each minute.
     "ClewCatalogBackupOld": ({s("clew_metastore_backup_timestamp_seconds"): "60x300"},
                              {s("clew_metastore_backup_timestamp_seconds"): "60+60x300"}, 120),
