@@ -28,6 +28,8 @@ class Upgrade:
         code = node.stop(timeout=60)
         assert code == 0, f"{node.name} ended with {code}\n{node.tail()}"
         node.binary = binary
+        # Payloads begin as soon as the feature level has risen. Earlier releases lack the setting.
+        node.env = {"CLEW_DISTRIBUTOR_PAYLOADS": "bucket"} if binary == BINARY else {}
         node.start()
         self.cluster.wait_healthy()
         self.load.let_flow(20)
