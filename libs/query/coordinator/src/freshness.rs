@@ -1,7 +1,7 @@
 //! How old the data of a request may be, and how old it was.
 //!
 //! A request makes many reads, through code that does not care about their age. So this travels with
-//! its task, like its memory account.
+//! its task, like its memory account, up to the coordinator's entry points. These pass it on as an argument.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -46,9 +46,9 @@ impl ReadFreshness {
         ReadFreshness(Arc::new(ReadFreshnessInner { began_at, state: Mutex::new(state) }))
     }
 
-    /// That of the running request.
-    pub fn current() -> Option<ReadFreshness> {
-        CURRENT.try_with(ReadFreshness::clone).ok()
+    /// That of the running request. Outside of one, reads see all acknowledged spans.
+    pub fn current(clock: &Clock) -> ReadFreshness {
+        CURRENT.try_with(ReadFreshness::clone).unwrap_or_else(|_| ReadFreshness::new(clock, None))
     }
 
     /// Runs the reads of the request.
@@ -64,8 +64,9 @@ impl ReadFreshness {
         self.0.state.lock().max_age
     }
 
-    pub fn set_max_age(&self, max_age: Duration) {
-        self.0.state.lock().max_age = Some(max_age);
+    /// Sets the age that the running request accepts, once its parameters are known.
+    pub fn accept(max_age: Duration) {
+        CURRENT.try_with(|current| current.0.state.lock().max_age = Some(max_age)).ok();
     }
 
     /// Makes the remaining reads see all acknowledged spans, whatever age the request accepts.

@@ -93,7 +93,7 @@ impl BlockService for LeafService {
         let QueryCoordinator { context, rollup_store: store, rng, .. } = &*self.coordinator;
         let mut request = request.into_inner();
         let group = context.decode_shard_group(request.sources.take().unwrap_or_default()).await?;
-        let reader = RollupReader { store, scope: group.scope(context) };
+        let reader = RollupReader::new(store, group.scope(context));
         let writer = RunWriter { reader, rng };
         let written =
             Box::pin(writer.serve(group.leaf_operation.clone(), &group.deferred, &request));
@@ -154,7 +154,8 @@ impl QueryContext {
         let mut snapshot =
             TenantSnapshot::without_heads(&view, &tenant).with_sources(blocks, |_| false);
         for Head { cut, split_ids } in heads {
-            let cut = cut.ok_or_else(|| invalid_request("a head needs a cut"))?;
+            let cut = cut.filter(|cut| cut.summed_upto.is_none());
+            let cut = cut.ok_or_else(|| invalid_request("a head needs a whole cut"))?;
             snapshot.head_split_ids.insert(cut.shard, decode_set(&split_ids)?);
             snapshot.cuts.push(cut);
         }

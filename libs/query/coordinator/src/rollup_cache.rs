@@ -7,14 +7,14 @@
 mod checkpoints;
 mod encode;
 mod merged;
+mod plan;
 mod reader;
 mod store;
-mod subtotal_cache;
 mod subtotals;
 mod tasks;
 mod writer;
 
 pub(crate) use self::checkpoints::runs::RunWriter;
-pub(crate) use self::reader::RollupReader;
+pub(crate) use self::reader::{ReservedSum, RollupReader};
 pub(crate) use self::store::RollupStore;
 pub use self::writer::RollupCacheWriter;

@@ -2,8 +2,8 @@
 //! their cut, and report what could not be read.
 
 use async_trait::async_trait;
+use clew_engine::RollupPlan;
 use clew_model::{ErrorKind, TenantId, TimeRange};
-use clew_rollup::FamilySet;
 use clew_runtime::ServiceError;
 use futures::FutureExt;
 use futures::stream::{self, StreamExt};
@@ -28,9 +28,8 @@ pub(crate) trait SnapshotRead: Send + Sync {
         ShardSelection::All
     }
 
-    /// The families of rollups that it needs, if these may be all. It then has to start again if it
-    /// finds [head sums](TenantSnapshot::head_sums) where it needs spans.
-    fn families(&self) -> Option<FamilySet> {
+    /// The rollups that it reads in a range, if it needs nothing else, and how old they may be.
+    fn only_rollups(&self, _: TimeRange) -> Option<(Vec<RollupPlan>, &ReadFreshness)> {
         None
     }
 
@@ -66,19 +65,18 @@ impl QueryCoordinator {
         range: TimeRange,
         read: &R,
     ) -> Result<PartialResult<R::Value>, ServiceError> {
-        if let Some(families) = read.families()
-            && let Some((snapshot, complete_at)) =
-                Box::pin(self.rollup_store.head_sums.snapshot(&self.context, tenant, families))
-                    .await
-            && let Some(result) = self.read_snapshot(read, snapshot, range, false).await?
-        {
-            ReadFreshness::current().inspect(|freshness| freshness.record(complete_at));
-            self.context.metrics.head_sum_reads.inc();
-            return Ok(result);
+        let mut summed = None;
+        if let Some((plans, freshness)) = read.only_rollups(range) {
+            let sums = &self.rollup_store.head_sums;
+            summed = Box::pin(sums.snapshot(&self.context, tenant, &plans, freshness)).await;
         }
+        self.context.metrics.head_sum_reads.inc_by(summed.is_some().into());
         let mut restarts = 0;
         loop {
-            let snapshot = self.context.snapshots.take(tenant, read.shards()).await?;
+            let snapshot = match summed.take() {
+                Some((snapshot, _)) => snapshot,
+                None => self.context.snapshots.take(tenant, read.shards()).await?,
+            };
             if let Some(result) =
                 self.read_snapshot(read, snapshot, range, restarts == RESTARTS_MAX).await?
             {

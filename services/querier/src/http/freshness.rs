@@ -45,10 +45,8 @@ pub(crate) fn accept_max_age(
     headers: &HeaderMap,
 ) -> Result<(), ApiError> {
     let max_age = parameters.parse_with(MAX_AGE_PARAMETER, parse_max_age)?;
-    if let Some((max_age, freshness)) =
-        accepted_age(max_age, headers)?.zip(ReadFreshness::current())
-    {
-        freshness.set_max_age(max_age);
+    if let Some(max_age) = accepted_age(max_age, headers)? {
+        ReadFreshness::accept(max_age);
     }
     Ok(())
 }

@@ -41,7 +41,7 @@ pub(crate) async fn handle<Q: QueryHandler>(
     head: Parts,
 ) -> Response {
     let clock = &api.deps.clock;
-    let freshness = ReadFreshness::current().unwrap_or_else(|| ReadFreshness::new(clock, None));
+    let freshness = ReadFreshness::current(clock);
     run_limited(&api, Q::ROUTE, &head.headers, async {
         let tenants = request_tenants(&head.headers, &api.config)?;
         let parameters = QueryParams::from_url(&head.uri)?;

@@ -142,7 +142,7 @@ impl<T: CacheableResult> ResultsCache<T> {
     ) -> QueryOutcome<T> {
         let parameters = vec![(String::new(), format!("{request:?}"))];
         let key = ResultKey { route: "", tenants: tenants.to_vec(), minutes: [0; 2], parameters };
-        let freshness = ReadFreshness::current().unwrap_or_else(|| ReadFreshness::new(clock, None));
+        let freshness = ReadFreshness::current(clock);
         Ok(self.get_or_run(key, clock, &freshness, query).await?.body)
     }
 

@@ -10,7 +10,6 @@ use clew_rollup::RollupOptions;
 use clew_runtime::{Clock, Deps, MemoryBudget, ServiceError, TaskSpawner};
 
 use super::block_placer::BlockPlacer;
-use super::join_cache::JoinCache;
 use super::local_blocks::BlockExecutor;
 use crate::cache::CacheBudget;
 use crate::config::CoordinatorConfig;
@@ -31,7 +30,6 @@ pub(crate) struct QueryContext {
     pub(crate) blocks: BlockExecutor,
     pub(crate) indexes: SkipIndexReader,
     pub(crate) placer: BlockPlacer,
-    pub(crate) joins: JoinCache,
     pub(crate) caches: CacheBudget,
     pub(super) reports: DamageReports,
     pub(crate) clock: Clock,
@@ -72,7 +70,6 @@ impl QueryContext {
             shards,
             blocks: BlockExecutor::new(bucket, disk, deps, &config, &caches),
             placer: BlockPlacer::new(clock.clone(), config.hedge_after.0),
-            joins: JoinCache::new(&caches),
             caches,
             reports,
             clock: clock.clone(),

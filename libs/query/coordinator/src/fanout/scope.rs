@@ -13,6 +13,7 @@ use crate::cost::{StepCost, StepCosts};
 use crate::error::ReadResult;
 use crate::partial::missing::MissingSources;
 use crate::snapshot::block_ref::BlockRef;
+use crate::snapshot::selection::ShardSelection;
 use crate::snapshot::tenant::TenantSnapshot;
 
 /// The blocks whose marks a search with a deadline reads first.
@@ -79,6 +80,20 @@ impl<'a> QueryScope<'a> {
     /// The sources that have all traces that can match. Their results are those of the whole scope.
     pub(crate) fn narrowed_to(self, snapshot: &'a TenantSnapshot) -> QueryScope<'a> {
         QueryScope { snapshot, ..self }
+    }
+
+    /// If the snapshot has head sums, a new one with heads, for what the sums turn out not to tell.
+    pub(crate) async fn snapshot_with_heads(
+        self,
+        missing: &mut MissingSources,
+    ) -> Result<Option<TenantSnapshot>, ServiceError> {
+        if self.snapshot.head_sums.is_none() {
+            return Ok(None);
+        }
+        let take = self.context.snapshots.take(&self.snapshot.tenant, ShardSelection::All);
+        let mut snapshot = Box::pin(take).await?;
+        missing.merge(std::mem::take(&mut snapshot.missing));
+        Ok(Some(snapshot))
     }
 
     pub(crate) fn record(self, cost: StepCost) {

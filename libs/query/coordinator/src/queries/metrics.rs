@@ -12,11 +12,11 @@ pub(crate) mod shared_rollups;
 
 use async_trait::async_trait;
 use clew_block::StepGrid;
-use clew_engine::{PartialMetrics, RollupEstimator, ValueSelector};
+use clew_engine::{PartialMetrics, RollupEstimator, RollupPlan, ValueSelector};
 use clew_model::{TenantId, TimeRange, UnixNanos};
 use clew_proto::query::v1 as query;
 use clew_proto::query::v1::Inspected;
-use clew_rollup::{FamilySet, LONG_SPAN_NANOS, RollupOptions, SeriesFamily};
+use clew_rollup::{LONG_SPAN_NANOS, RollupOptions};
 use clew_runtime::ServiceError;
 use clew_runtime::memory_budget::{self, MemoryReservation};
 use clew_traceql::ast::{MetricsFunction, MetricsQuery, Query};
@@ -28,13 +28,14 @@ use self::scan::{MetricsScan, MetricsSum, with_grid};
 use super::search::{QueryExplanation, SearchExtent};
 use crate::coordinator::QueryCoordinator;
 use crate::cost::{StepCost, StepCosts};
-use crate::error::{ReadError, ReadResult};
+use crate::error::ReadResult;
 use crate::fanout::scope::QueryScope;
+use crate::freshness::ReadFreshness;
 use crate::narrowing::{MatchLocation, ThinnedBlocks};
 use crate::partial::missing::{MissingSources, PartialResult};
 use crate::request::grid_range;
 use crate::request::metrics::MetricsSampling;
-use crate::rollup_cache::RollupStore;
+use crate::rollup_cache::{RollupReader, RollupStore};
 use crate::run::SnapshotRead;
 use crate::snapshot::coverage::SpanCoverage;
 use crate::split::paused::{PauseQuery, PausedTraces};
@@ -68,6 +69,7 @@ struct MetricsRead<'a> {
     parts: &'a [MetricsScan<'a>],
     sampling: MetricsSampling,
     options: RollupOptions,
+    freshness: ReadFreshness,
 }
 
 /// The partial results for one tenant, one per subquery.
@@ -84,17 +86,20 @@ struct TenantPartials {
 impl SnapshotRead for MetricsRead<'_> {
     type Value = TenantPartials;
 
-    fn families(&self) -> Option<FamilySet> {
-        if self.sampling == MetricsSampling::Estimate {
-            return self.parts.iter().try_fold(FamilySet::NONE, |all, scan| {
-                let families =
-                    RollupEstimator::new(&scan.plan, &self.options)?.selection().families;
-                Some(families.iter().fold(all, FamilySet::with))
-            });
-        }
-        let has_rollups = |scan: &MetricsScan<'_>| scan.plan.select_rollup(&self.options).is_some();
-        (self.sampling != MetricsSampling::Exemplars && self.parts.iter().all(has_rollups))
-            .then_some(FamilySet::NONE.with(SeriesFamily::Operations))
+    fn only_rollups(&self, range: TimeRange) -> Option<(Vec<RollupPlan>, &ReadFreshness)> {
+        let plan = |MetricsScan { plan, .. }: &MetricsScan<'_>| {
+            let selection = match self.sampling {
+                MetricsSampling::Exemplars => return None,
+                MetricsSampling::Estimate => {
+                    RollupEstimator::new(plan, &self.options)?.selection().clone()
+                }
+                _ => plan.select_rollup(&self.options)?,
+            };
+            // The seconds before or after whole minutes are counted from spans.
+            Some(RollupPlan::new(selection).with_options(self.options.clone()))
+                .filter(|plan| plan.range() == range)
+        };
+        Some((self.parts.iter().map(plan).collect::<Option<_>>()?, &self.freshness))
     }
 
     async fn read(
@@ -126,7 +131,8 @@ impl<'a> MetricsRead<'a> {
         sampling: MetricsSampling,
     ) -> Self {
         let options = coordinator.rollup_options();
-        MetricsRead { store: &coordinator.rollup_store, parts, sampling, options }
+        let freshness = ReadFreshness::current(coordinator.clock());
+        MetricsRead { store: &coordinator.rollup_store, parts, sampling, options, freshness }
     }
 
     async fn count(
@@ -136,10 +142,12 @@ impl<'a> MetricsRead<'a> {
         coverage: &mut SpanCoverage,
         missing: &mut MissingSources,
     ) -> ReadResult<PartialMetrics> {
+        let max_age = self.freshness.max_age().unwrap_or_default();
+        let reader = RollupReader { store: self.store, scope, max_age };
         match self.sampling {
             MetricsSampling::Never | MetricsSampling::IfNeeded(_) => {}
             MetricsSampling::Estimate => {
-                let estimate = Box::pin(scan.estimate_from_rollups(self.store, scope, missing));
+                let estimate = Box::pin(scan.estimate_from_rollups(reader, missing));
                 return match estimate.await? {
                     Some(partial) => Ok(partial),
                     None => count_stored(scope, scan, self.sampling, coverage, missing).await,
@@ -147,7 +155,7 @@ impl<'a> MetricsRead<'a> {
             }
             MetricsSampling::Exemplars => return scan.count_exemplars(scope).await,
         }
-        let of_rollups = Box::pin(scan.count_rollups(self.store, scope, missing)).await?;
+        let of_rollups = Box::pin(scan.count_rollups(reader, missing)).await?;
         let Some((counted, partial)) = of_rollups else {
             return count_stored(scope, scan, self.sampling, coverage, missing).await;
         };
@@ -176,9 +184,8 @@ async fn count_stored(
     coverage: &mut SpanCoverage,
     missing: &mut MissingSources,
 ) -> ReadResult<PartialMetrics> {
-    if scope.snapshot.head_sums.is_some() {
-        return Err(ReadError::Restart);
-    }
+    let with_heads = scope.snapshot_with_heads(missing).await?;
+    let scope = scope.narrowed_to(with_heads.as_ref().unwrap_or(scope.snapshot));
     let selectors = ValueSelector::all_of(&scan.query);
     let location = match scan.plan.uses_rollups() {
         true => MatchLocation::Anywhere,

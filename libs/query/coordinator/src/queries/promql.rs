@@ -1,6 +1,7 @@
 //! Evaluates PromQL over rollups and the series of SLOs.
 
 use async_trait::async_trait;
+use clew_engine::RollupPlan;
 use clew_model::TenantId;
 use clew_promql::{
     EvalGrid, MetricSchema, PromqlLimits, PromqlPlan, PromqlValue, QueryBudget, SeriesLoader,
@@ -115,10 +116,12 @@ impl QueryCoordinator {
 
     /// Decides whether the reads of this request use head sums, and returns their age in milliseconds.
     async fn choose_head_sums(&self, tenants: &[TenantId]) -> Option<i64> {
-        let freshness = ReadFreshness::current()?;
+        let (freshness, store) = (ReadFreshness::current(self.clock()), &self.rollup_store);
         let families = FamilySet::from_slice(&[SeriesFamily::Operations, SeriesFamily::Calls]);
+        let plan =
+            RollupPlan::new(RollupSelection { families, minutes: 0..0, ..RollupSelection::ALL });
         let sums = match tenants {
-            [tenant] => self.rollup_store.head_sums.snapshot(&self.context, tenant, families).await,
+            [tenant] => store.head_sums.snapshot(&self.context, tenant, &[plan], &freshness).await,
             // The sums of several tenants end at different times, but a query has only one.
             _ => None,
         };
@@ -127,7 +130,6 @@ impl QueryCoordinator {
             freshness.require_current();
             return None;
         };
-        freshness.record(complete_at);
         i64::try_from(self.clock().monotonic().saturating_sub(complete_at).as_millis()).ok()
     }
 

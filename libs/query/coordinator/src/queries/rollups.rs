@@ -4,9 +4,9 @@ mod scoped;
 
 use async_trait::async_trait;
 use clew_engine::{PartialRollup, RollupPlan};
-use clew_model::{TenantId, Trace};
+use clew_model::{TenantId, TimeRange, Trace};
 use clew_promql::halve_selection;
-use clew_rollup::{FamilySet, PeerDirectory, Rollup, RollupSelection};
+use clew_rollup::{PeerDirectory, Rollup, RollupSelection};
 use clew_runtime::ServiceError;
 use clew_runtime::memory_budget::{self, MemoryReservation};
 use futures::future::BoxFuture;
@@ -15,6 +15,7 @@ pub use self::scoped::PEER_LOOKBACK;
 use crate::coordinator::QueryCoordinator;
 use crate::error::ReadResult;
 use crate::fanout::scope::QueryScope;
+use crate::freshness::ReadFreshness;
 use crate::partial::missing::{MissingSources, PartialResult};
 use crate::rollup_cache::{RollupReader, RollupStore};
 use crate::run::SnapshotRead;
@@ -32,14 +33,15 @@ pub struct TenantRollups {
 struct RollupRead<'a> {
     store: &'a RollupStore,
     plan: &'a RollupPlan,
+    freshness: ReadFreshness,
 }
 
 #[async_trait]
 impl SnapshotRead for RollupRead<'_> {
     type Value = TenantRollups;
 
-    fn families(&self) -> Option<FamilySet> {
-        Some(self.plan.selection().families)
+    fn only_rollups(&self, _: TimeRange) -> Option<(Vec<RollupPlan>, &ReadFreshness)> {
+        Some((vec![self.plan.clone()], &self.freshness))
     }
 
     async fn read(
@@ -47,7 +49,8 @@ impl SnapshotRead for RollupRead<'_> {
         scope: QueryScope<'_>,
         missing: &mut MissingSources,
     ) -> ReadResult<TenantRollups> {
-        let reader = RollupReader { store: self.store, scope };
+        let max_age = self.freshness.max_age().unwrap_or_default();
+        let reader = RollupReader { store: self.store, scope, max_age };
         let (PartialRollup { rollup, .. }, reservation) = reader.read(self.plan, missing).await?;
         Ok(TenantRollups { rollup, peers: PeerDirectory::default(), reservation })
     }
@@ -80,7 +83,8 @@ impl QueryCoordinator {
         selection: &RollupSelection,
     ) -> Result<PartialResult<TenantRollups>, ServiceError> {
         let plan = RollupPlan::new(selection.clone()).with_options(self.rollup_options());
-        let read = RollupRead { store: &self.rollup_store, plan: &plan };
+        let freshness = ReadFreshness::current(self.clock());
+        let read = RollupRead { store: &self.rollup_store, plan: &plan, freshness };
         let (mut of_tenants, missing) = self.run(tenants, plan.range(), &read).await?;
         let mut value = of_tenants.pop().unwrap_or_else(|| TenantRollups {
             rollup: Rollup::default(),

@@ -1,5 +1,5 @@
 //! Checkpoints of rollups: running sums of the last hours of a tenant, over all shards and families.
-//! `docs/design/checkpoints.md` explains the design.
+//! `docs/design/sums.md` explains the design.
 //!
 //! Invariants:
 //! - The runs of a checkpoint add up to the rollup of exactly the blocks that it lists, with the
@@ -7,13 +7,11 @@
 //! - A query only uses one if it can tell of each of its own blocks whether the spans are in the sums.
 
 pub(super) mod checkpointer;
+mod finder;
 pub(super) mod head_sums;
-mod head_sums_runs;
 mod head_sums_writer;
 pub(super) mod keys;
-mod manifest;
-mod reader;
-mod run_reader;
+pub(super) mod manifest;
 pub(super) mod runs;
 mod tenant;
 mod update;

@@ -8,8 +8,8 @@
 //!   the fingerprint from its own snapshot, so it never finds one that is out of date.
 //! - A query only uses one if the heads have no spans near its period.
 
+mod finder;
 pub(super) mod fingerprint;
 mod key;
 pub(super) mod merger;
 pub(super) mod period;
-mod reader;

@@ -19,7 +19,7 @@ use prost::Message;
 
 use super::checkpoints::head_sums::HeadSumsDirectory;
 use super::merged::fingerprint::FingerprintCache;
-use super::subtotal_cache::SubtotalCache;
+use super::subtotals::SubtotalCache;
 use crate::cache::{CacheBudget, CacheKind, MemoryCache};
 
 /// How long checkpoint data stays cached after its last use. Most of it is replaced within minutes.
@@ -29,7 +29,7 @@ const CHECKPOINT_TIME_TO_IDLE: Duration = Duration::from_secs(600);
 const STALE_LISTING_AGE_MAX: Duration = Duration::from_secs(3_600);
 
 /// The reason of errors about damaged objects.
-pub(crate) const DAMAGED: &str = "merged_rollup_damaged";
+const DAMAGED: &str = "merged_rollup_damaged";
 
 pub(crate) fn tenant_hash(tenant: &TenantId) -> u64 {
     hash(0, tenant.as_str().as_bytes())
@@ -88,7 +88,7 @@ impl RollupStore {
         RollupStore {
             head_sums: HeadSumsDirectory::default(),
             fingerprints: FingerprintCache::new(caches),
-            subtotals: SubtotalCache::new(caches),
+            subtotals: caches.cache(CacheKind::RollupSubtotals),
             to_erase: Mutex::default(),
             bucket,
             clock,
@@ -140,6 +140,21 @@ impl RollupStore {
         self.bucket.delete(key).await.map_err(bucket_error)?;
         self.forget_listing(key);
         Ok(())
+    }
+
+    /// Deletes an object that could not be read, if it is damaged, so that it is written again.
+    pub(super) async fn give_up(
+        &self,
+        StoredRollup { object, .. }: &StoredRollup,
+        why: &ServiceError,
+    ) {
+        if why.reason == DAMAGED {
+            tracing::warn!(key = %object, problem = %why, "deleting a damaged sum of rollups");
+            // If this fails, the next query tries again.
+            self.delete(object).await.ok();
+        } else {
+            tracing::debug!(key = %object, problem = %why, "cannot read a sum of rollups");
+        }
     }
 
     fn forget_listing(&self, key: &str) {

@@ -1,17 +1,22 @@
-//! Reads the middle of a time range from a cached subtotal, so that a refresh only decodes the minutes at
-//! both ends, and the runs and merged rollups that are new.
+//! The cache of subtotals: what a list of terms adds up to in the middle of a range. With it, a refresh
+//! only decodes the minutes at both ends, and the objects that are new.
+//!
+//! Objects are immutable. So a subtotal is right for every plan that still has all of its terms, and late
+//! spans only add further ones.
 
 use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
 
 use clew_engine::PartialRollup;
+use clew_model::TenantId;
 use clew_rollup::{Minute, RollupSelection, SHORT_STEP_MINUTES, to_minute};
-use clew_runtime::{ServiceError, memory_budget};
 
 use super::checkpoints::head_sums::DEMANDED_AGE_MIN;
 use super::merged::period::time_range;
-use super::reader::RollupReader;
-use super::subtotal_cache::{Subtotal, SubtotalInput, intersect};
-use crate::freshness::ReadFreshness;
+use super::plan::SumTerm;
+use super::reader::{ReservedSum, RollupReader, SumError};
+use crate::cache::{CacheKind, MemoryCache};
 
 /// A subtotal of fewer minutes saves less than it costs to copy.
 const SUBTOTAL_MINUTES_MIN: usize = 10;
@@ -19,74 +24,140 @@ const SUBTOTAL_MINUTES_MIN: usize = 10;
 /// Subtotals are only cached during ingest, that is, if some block has spans at most this old.
 const RECENT_MINUTES: u32 = 10;
 
-impl RollupReader<'_> {
-    /// The middle of a selection, if it should be read from a subtotal.
-    pub(super) fn subtotal_minutes(self, selection: &RollupSelection) -> Option<Range<Minute>> {
-        let stable = stable_minutes(&selection.minutes).filter(|_| is_worth_caching(selection))?;
-        let now = to_minute(self.scope.context.clock.now_unix().0);
-        let recent = time_range(&(now.saturating_sub(RECENT_MINUTES)..Minute::MAX));
-        self.scope.snapshot.has_block_bytes(recent, 1).then_some(stable)
+/// A subtotal that has missed a few refreshes is obsolete, because the range has moved on.
+const TIME_TO_IDLE: Duration = Duration::from_secs(90);
+
+/// A page needs several subtotals at once, so each may take the cache divided by this.
+const SUBTOTAL_BYTES_DIVISOR: u64 = 4;
+
+pub(super) type SubtotalCache = MemoryCache<(TenantId, RollupSelection), Arc<Subtotal>>;
+
+pub(super) struct Subtotal {
+    minutes: Range<Minute>,
+    terms: Vec<SumTerm>,
+    sum: PartialRollup,
+}
+
+impl Subtotal {
+    /// What it lacks of the `terms` of a selection. `None` if it has anything that they do not.
+    fn lacking(&self, terms: &[SumTerm], selection: &RollupSelection) -> Option<Vec<SumTerm>> {
+        let kept = selection.minutes.start..self.minutes.end;
+        let (mut own, mut lacking) = (clip(&self.terms, &kept), Vec::new());
+        for term in terms {
+            let known = term.clip(&kept).and_then(|part| own.iter().position(|own| *own == part));
+            match known.map(|at| own.swap_remove(at)) {
+                Some(_) => lacking.extend(term.clip(&(kept.end..Minute::MAX))),
+                None => lacking.push(term.clone()),
+            }
+        }
+        // Minutes that were added up cannot be dropped again.
+        let can_drop = self.minutes.start == kept.start || selection.step == 1;
+        (own.is_empty() && can_drop).then_some(lacking)
     }
 
-    /// The sum of `inputs`, from the cache as far as possible. `read` gets the minutes that the cache lacks of
-    /// each input, and adds these up.
-    pub(super) async fn read_subtotal<E, F>(
-        self,
-        mut inputs: Vec<SubtotalInput>,
-        selection: &RollupSelection,
-        read: impl FnOnce(Vec<Range<Minute>>) -> F,
-    ) -> Result<PartialRollup, E>
-    where
-        E: From<ServiceError>,
-        F: Future<Output = Result<PartialRollup, E>>,
-    {
-        let (cache, tenant) = (&self.store.subtotals, &self.scope.snapshot.tenant);
-        let minutes = selection.minutes.clone();
-        inputs.iter_mut().for_each(|input| input.minutes = intersect(&input.minutes, &minutes));
-        let known = cache.get(tenant, selection).filter(|of| of.is_reusable(&inputs, selection));
-        let unread = Vec::from_iter(inputs.iter().map(|input| match &known {
-            Some(known) => known.unread_minutes(input, minutes.start),
-            None => input.minutes.clone(),
-        }));
-        let has_changed = unread.iter().any(|minutes| !minutes.is_empty())
-            || known.as_ref().is_some_and(|of| of.minutes != minutes);
-        let added = read(unread).await?;
-        let mut reservation = memory_budget::new_reservation();
-        let bytes = added.bytes() + known.as_ref().map_or(0, |of| of.bytes);
-        reservation.grow(bytes).await.map_err(ServiceError::from)?;
-        let bytes_max = cache.subtotal_bytes_max;
-        let add = move || {
-            let mut sum = known.map(|known| known.into_sum(&minutes)).unwrap_or_default();
-            sum.merge(added);
-            let bytes = has_changed.then(|| sum.bytes()).filter(|bytes| *bytes <= bytes_max);
-            (bytes.map(|bytes| Subtotal { minutes, inputs, sum: sum.clone(), bytes }), sum)
-        };
-        let (update, sum) = self.scope.context.compute(add).await?;
-        if let Some(subtotal) = update {
-            cache.insert(tenant, selection.clone(), subtotal);
+    /// This takes too long for an async thread.
+    fn into_sum(self: Arc<Self>, minutes: &Range<Minute>) -> PartialRollup {
+        let has_earlier_minutes = self.minutes.start < minutes.start;
+        let mut sum = Arc::try_unwrap(self).map_or_else(|shared| shared.sum.clone(), |own| own.sum);
+        if has_earlier_minutes {
+            sum.rollup.retain_minutes(minutes);
+            sum.retracted.retain_minutes(minutes);
         }
-        Ok(sum)
+        sum
     }
 }
 
-/// The minutes of a range that stay the same for the next few refreshes.
+fn clip(terms: &[SumTerm], minutes: &Range<Minute>) -> Vec<SumTerm> {
+    terms.iter().filter_map(|term| term.clip(minutes)).collect()
+}
+
+impl RollupReader<'_> {
+    /// Like [`Self::add_terms`], but uses and updates the cache.
+    pub(super) async fn add_with_subtotal(
+        self,
+        terms: &[SumTerm],
+        selection: &RollupSelection,
+    ) -> Result<ReservedSum, SumError> {
+        let (mut rest, lasting): (Vec<_>, Vec<_>) =
+            terms.iter().cloned().partition(|term| term.is_transient);
+        let Some(middle) = self.subtotal_minutes(selection).filter(|_| !lasting.is_empty()) else {
+            return self.add_terms(terms, selection).await;
+        };
+        rest.extend(
+            [0..middle.start, middle.end..Minute::MAX].map(|end| clip(&lasting, &end)).concat(),
+        );
+        let of_middle =
+            RollupSelection { minutes: middle.clone(), scope: None, ..selection.clone() };
+        let subtotal = self.read_subtotal(clip(&lasting, &middle), of_middle).await?;
+        let (rest, _) = self.add_terms(&rest, selection).await?;
+        Ok(self.add(subtotal, rest).await?)
+    }
+
+    /// The minutes of a selection that stay the same for the next few refreshes, if they are worth caching.
+    fn subtotal_minutes(self, selection: &RollupSelection) -> Option<Range<Minute>> {
+        let now = to_minute(self.scope.context.clock.now_unix().0);
+        let recent = time_range(&(now.saturating_sub(RECENT_MINUTES)..Minute::MAX));
+        // A sum with a histogram for each step is hardly smaller than its terms.
+        let is_small = selection.step == RollupSelection::WHOLE_RANGE
+            || !selection.families.iter().any(|of| selection.histograms.contains(of));
+        // Pages and dashboards set `max_age`, and will repeat their request.
+        let is_repeated = self.max_age >= DEMANDED_AGE_MIN;
+        stable_minutes(&selection.minutes)
+            .filter(|_| is_small && is_repeated && self.scope.snapshot.has_block_bytes(recent, 1))
+    }
+
+    async fn read_subtotal(
+        self,
+        terms: Vec<SumTerm>,
+        selection: RollupSelection,
+    ) -> Result<ReservedSum, SumError> {
+        let (cache, context) = (&self.store.subtotals, self.scope.context);
+        let (minutes, tenant) = (selection.minutes.clone(), &self.scope.snapshot.tenant);
+        let key = |minutes| (tenant.clone(), RollupSelection { minutes, ..selection.clone() });
+        // That of an earlier range is removed, because this one replaces it.
+        let earlier = || earlier_ranges(&minutes).into_iter().find_map(|of| cache.remove(&key(of)));
+        let known = cache.get(&key(minutes.clone())).or_else(earlier);
+        let (lacking, known) =
+            match known.and_then(|of| Some((of.lacking(&terms, &selection)?, of))) {
+                Some((lacking, known)) => (lacking, Some(known)),
+                None => (terms.clone(), None),
+            };
+        let is_new = !lacking.is_empty() || known.as_ref().is_some_and(|of| of.minutes != minutes);
+        let (added, mut reservation) = self.add_terms(&lacking, &selection).await?;
+        reservation.grow(known.as_ref().map_or(0, |of| of.sum.bytes())).await?;
+        let bytes_max = context.caches.bytes(CacheKind::RollupSubtotals) / SUBTOTAL_BYTES_DIVISOR;
+        let add = move || {
+            let mut sum = known.map(|known| known.into_sum(&minutes)).unwrap_or_default();
+            sum.merge(added);
+            let bytes = is_new.then(|| sum.bytes()).filter(|bytes| *bytes <= bytes_max);
+            (bytes.map(|bytes| (Subtotal { minutes, terms, sum: sum.clone() }, bytes)), sum)
+        };
+        let (update, sum) = context.compute(add).await?;
+        if let Some((new, bytes)) = update {
+            cache.insert_expiring(key(new.minutes.clone()), Arc::new(new), bytes, TIME_TO_IDLE);
+        }
+        Ok((sum, reservation))
+    }
+}
+
 fn stable_minutes(minutes: &Range<Minute>) -> Option<Range<Minute>> {
     let start = minutes.start.checked_next_multiple_of(SHORT_STEP_MINUTES)?;
     let stable = start..minutes.end - minutes.end % SHORT_STEP_MINUTES;
     (stable.len() >= SUBTOTAL_MINUTES_MIN).then_some(stable)
 }
 
-/// Pages and dashboards set `max_age`, and will repeat their request. A sum with a histogram for each
-/// step is left out, because it is hardly smaller than its inputs.
-fn is_worth_caching(selection: &RollupSelection) -> bool {
-    let max_age = ReadFreshness::current().and_then(|freshness| freshness.max_age());
-    let has_histograms = selection.families.iter().any(|of| selection.histograms.contains(of));
-    max_age.is_some_and(|age| age >= DEMANDED_AGE_MIN)
-        && (!has_histograms || selection.step == RollupSelection::WHOLE_RANGE)
+/// What a range was before its end, its start or both moved on by one step.
+fn earlier_ranges(&Range { start, end }: &Range<Minute>) -> [Range<Minute>; 3] {
+    let [earlier_start, earlier_end] = [start, end].map(|at| at.saturating_sub(SHORT_STEP_MINUTES));
+    [start..earlier_end, earlier_start..end, earlier_start..earlier_end]
 }
 
 #[cfg(test)]
 mod tests {
+    use clew_proto::query::v1::rollup_checkpoint::Run;
+
+    use super::super::plan::run_terms;
+    use super::super::plan::tests::{describe, run};
     use super::*;
 
     #[test]
@@ -96,5 +167,30 @@ mod tests {
         assert_eq!(middles, [usual.clone(), usual.clone(), usual, Some(105..165), Some(105..165)]);
         assert_eq!(stable_minutes(&(101..114)), None);
         assert_eq!(stable_minutes(&(Minute::MAX - 1..Minute::MAX)), None);
+    }
+
+    #[test]
+    fn a_subtotal_is_reused_while_its_terms_count_as_they_did() {
+        let (old, recent, new) = (run(1, 0..105), run(2, 0..158), run(3, 0..160));
+        let select = |minutes, step| RollupSelection { minutes, step, ..RollupSelection::ALL };
+        let terms = run_terms(&TenantId::single(), &[old, recent], &select(100..155, 1));
+        let subtotal = Subtotal { minutes: 100..155, terms, sum: PartialRollup::default() };
+        let (whole, outdated) =
+            (RollupSelection::WHOLE_RANGE, Run { valid_from_minute: 103, ..recent });
+        for (runs, minutes, step, expected) in [
+            (&[old, recent][..], 100..155, whole, Some("")),
+            (&[old, recent, new], 100..160, whole, Some("2 155..158, 3 100..160")),
+            // A run was merged, or some of its minutes no longer hold.
+            (&[old, new], 100..155, whole, None),
+            (&[old, outdated], 100..155, whole, None),
+            // Only minutes that are dropped have changed.
+            (&[outdated], 105..160, 1, Some("2 155..158")),
+            (&[recent], 105..160, whole, None),
+        ] {
+            let selection = select(minutes, step);
+            let terms = run_terms(&TenantId::single(), runs, &selection);
+            let lacking = subtotal.lacking(&terms, &selection).map(|of| describe(&of).join(", "));
+            assert_eq!(lacking.as_deref(), expected, "{runs:?} {selection:?}");
+        }
     }
 }

@@ -73,21 +73,6 @@ impl ShardClients {
         Err(ShardSnapshotError::TooOld)
     }
 
-    /// The same cut from an earlier watermark. `None` unless the leader still has the flushed entries.
-    pub(crate) async fn cut_from(
-        &self,
-        tenant: &TenantId,
-        Cut { shard, incarnation, upto, .. }: Cut,
-        watermark: u64,
-    ) -> Option<ShardSnapshot> {
-        let (tenant, upto) = (tenant.to_string(), Some(upto));
-        let request = CutRequest { tenant, shard, incarnation, watermark, lease: None, upto };
-        let cut_response::CutResult::Taken(taken) = self.request_cut(&request).await.ok()? else {
-            return None;
-        };
-        ShardSnapshot::new(&request, &taken, Vec::new()).ok()
-    }
-
     async fn request_cut(
         &self,
         request: &CutRequest,

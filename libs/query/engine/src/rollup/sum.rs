@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
 
-use clew_rollup::{CardinalityLimits, Rollup, RollupSelection};
+use clew_rollup::{CardinalityLimits, Rollup, RollupDecodeError, RollupSelection, decode_chunks};
 use parking_lot::Mutex;
 
 /// Clones share the same sum.
@@ -38,6 +38,14 @@ impl RollupSum {
             *measured = sum.bytes();
             self.0.bytes.store(*measured, Relaxed);
         }
+    }
+
+    /// Adds the selected part of some [chunks](decode_chunks). This takes too long for an async thread.
+    ///
+    /// # Errors
+    /// If they are damaged.
+    pub fn add_chunks(&self, chunks: &[u8], of: &RollupSelection) -> Result<(), RollupDecodeError> {
+        decode_chunks(chunks, of).map(|part| self.add(part))
     }
 
     /// At least the size in memory, and up to twice as much.

@@ -12,10 +12,9 @@ use super::scan::MetricsScan;
 use crate::coordinator::QueryCoordinator;
 use crate::cost::StepCost;
 use crate::error::{ReadError, ReadResult};
-use crate::fanout::scope::QueryScope;
 use crate::partial::missing::MissingSources;
 use crate::request::metrics::{MetricsRequest, MetricsSampling};
-use crate::rollup_cache::{RollupReader, RollupStore};
+use crate::rollup_cache::RollupReader;
 
 /// The range of an instant query is widened to whole minutes, which rollups need, if it has this many.
 const WIDENED_MINUTES_MIN: u64 = 10;
@@ -47,8 +46,7 @@ impl MetricsScan<'_> {
     /// `None` if rollups know too little.
     pub(super) async fn estimate_from_rollups(
         &self,
-        store: &RollupStore,
-        scope: QueryScope<'_>,
+        reader @ RollupReader { scope, .. }: RollupReader<'_>,
         missing: &mut MissingSources,
     ) -> ReadResult<Option<PartialMetrics>> {
         let (context, options) = (scope.context, scope.context.rollup_options());
@@ -57,7 +55,7 @@ impl MetricsScan<'_> {
         if plan.range() != scope.range {
             return Ok(None);
         }
-        let (read, nanos) = context.timed(RollupReader { store, scope }.read(&plan, missing)).await;
+        let (read, nanos) = context.timed(reader.read(&plan, missing)).await;
         let (rollups, _reservation) = match read {
             Err(ReadError::Failed(error)) if is_too_large(&error) => return Ok(None),
             read => read?,

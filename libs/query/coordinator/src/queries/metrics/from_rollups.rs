@@ -13,7 +13,7 @@ use crate::cost::StepCost;
 use crate::error::{ReadError, ReadResult};
 use crate::fanout::scope::QueryScope;
 use crate::partial::missing::MissingSources;
-use crate::rollup_cache::{RollupReader, RollupStore};
+use crate::rollup_cache::RollupReader;
 use crate::snapshot::selection::busy_shards;
 
 /// Exemplars come from this many blocks, and as many heads. A response has as many buckets of time.
@@ -29,19 +29,14 @@ impl MetricsScan<'_> {
     /// The part of the range that rollups answer, and its result. `None` if there is none.
     pub(super) async fn count_rollups(
         &self,
-        store: &RollupStore,
-        scope: QueryScope<'_>,
+        reader @ RollupReader { scope, .. }: RollupReader<'_>,
         missing: &mut MissingSources,
     ) -> ReadResult<Option<(TimeRange, PartialMetrics)>> {
         let context = scope.context;
         let Some(plan) = self.rollup_plan(scope) else { return Ok(None) };
-        // The seconds before or after whole minutes are counted from spans.
-        if scope.snapshot.head_sums.is_some() && plan.range() != scope.range {
-            return Err(ReadError::Restart);
-        }
         let (scope, mut of_rollups) = (scope.with_range(plan.range()), MissingSources::default());
         let ((rollups, nanos), exemplars) = futures::join!(
-            context.timed(RollupReader { store, scope }.read_shared(&plan, &mut of_rollups)),
+            context.timed(reader.read_shared(&plan, &mut of_rollups)),
             self.sample_exemplars(scope, EXEMPLAR_SOURCES)
         );
         let rollups = match rollups {
@@ -84,7 +79,8 @@ impl MetricsScan<'_> {
         let plan = RollupPlan::new(selection).with_options(options);
         // Without blocks, counting spans is cheaper than summing all their details first.
         let has_blocks = || !scope.snapshot.select_blocks(plan.range(), |_| true).is_empty();
-        (!plan.selection().minutes.is_empty() && has_blocks()).then_some(plan)
+        let is_summed = scope.snapshot.head_sums.is_some() || has_blocks();
+        (!plan.selection().minutes.is_empty() && is_summed).then_some(plan)
     }
 
     /// A result with nothing but exemplars, from up to `sources` blocks that are spread over the range.

@@ -37,7 +37,7 @@ impl QueryCoordinator {
         progress: &SeriesProgress,
     ) -> Result<PartialResult<MetricsOutput>, ServiceError> {
         let (grid, clock) = (request.grid, &self.context.clock);
-        let freshness = ReadFreshness::current().unwrap_or_else(|| ReadFreshness::new(clock, None));
+        let freshness = ReadFreshness::current(clock);
         let (now, elapsed) = (clock.now_unix().0, clock.monotonic());
         let complete_steps_at = |complete_at: Duration| {
             let age = elapsed.saturating_sub(complete_at).as_nanos();

@@ -4,15 +4,14 @@
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
-use clew_engine::{PartialRollup, RollupPlan};
+use clew_engine::RollupPlan;
 use clew_model::TenantId;
 use clew_rollup::{RollupSelection, ServiceSet};
-use clew_runtime::memory_budget::MemoryReservation;
 use parking_lot::Mutex;
 
 use crate::error::{ReadError, ReadResult};
 use crate::partial::missing::MissingSources;
-use crate::rollup_cache::RollupReader;
+use crate::rollup_cache::{ReservedSum, RollupReader};
 
 /// Further selections are read by each query, so that a batch holds only so many rollups.
 const SELECTIONS_MAX: usize = 32;
@@ -21,7 +20,7 @@ tokio::task_local! {
     static CURRENT: Arc<SharedRollups>;
 }
 
-type ReservedRollup = Arc<(PartialRollup, MemoryReservation)>;
+type ReservedRollup = Arc<ReservedSum>;
 
 /// Locked while it is read, so that other queries wait for it.
 type RollupSlot = Arc<tokio::sync::Mutex<Option<ReservedRollup>>>;

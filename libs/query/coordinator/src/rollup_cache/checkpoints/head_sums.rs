@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use clew_engine::RollupPlan;
 use clew_model::{TenantId, TimeRange, inject_bug};
 use clew_proto::query::v1::{HeadSums, HeadSumsRequest, HeadSumsResponse};
 use clew_rollup::{FamilySet, SeriesFamily};
@@ -17,6 +18,7 @@ use crate::fanout::block_placer::BlockClient;
 use crate::fanout::context::QueryContext;
 use crate::fanout::scope::QueryScope;
 use crate::freshness::{DatedSums, MAX_AGE_LIMIT, ReadFreshness};
+use crate::rollup_cache::plan::replace_heads;
 use crate::routing::PeerQuerier;
 use crate::snapshot::selection::ShardSelection;
 use crate::snapshot::tenant::TenantSnapshot;
@@ -111,41 +113,40 @@ impl HeadSumsDirectory {
         Some((families, demands.values().map(|demand| demand.max_age).min()?))
     }
 
-    /// A snapshot with head sums in place of heads, if the running request accepts the age of those
-    /// that there are. Also returns the time up to which it is complete.
+    /// A snapshot with head sums in place of heads, if there are any that will do for all `plans`. Also
+    /// returns the time up to which it is complete.
     pub(crate) async fn snapshot(
         &self,
         context: &QueryContext,
         tenant: &TenantId,
-        families: FamilySet,
+        plans: &[RollupPlan],
+        freshness: &ReadFreshness,
     ) -> Option<(TenantSnapshot, Duration)> {
-        let freshness = ReadFreshness::current()?;
         let max_age = freshness.max_age().filter(|age| !age.is_zero())?;
         let mut snapshot = context.snapshots.take(tenant, ShardSelection::BlocksOnly).await.ok()?;
         context.checkpoint_start(&snapshot)?;
-        let misses = u64::from(max_age >= DEMANDED_AGE_MIN);
+        let families = plans.iter().flat_map(|plan| plan.selection().families.iter());
+        let families = families.fold(FamilySet::NONE, FamilySet::with);
         let found = match freshness.sums(tenant) {
             Some(known) if has_families(&known.0, families) => Some(known),
             _ => self.fetch(context, tenant, families, max_age).await,
         };
-        let Some((sums, complete_at)) = found else {
-            context.metrics.head_sum_misses.inc_by(misses);
+        let scope = QueryScope::new(context, &snapshot, TimeRange::ALL, false);
+        let is_usable = |(sums, complete_at): &DatedSums| {
+            let age = freshness.began_at().saturating_sub(*complete_at);
+            inject_bug!("bug::head_sums_of_any_age", let age = Duration::ZERO);
+            let has_deletion = snapshot.view.first_deletion(tenant, sums.revision).is_some();
+            inject_bug!("bug::head_sums_of_deleted", let has_deletion = false);
+            !has_deletion
+                && sums.fingerprint == scope.fingerprint(&context.rollup_options())
+                && plans.iter().all(|of| replace_heads((sums, age), max_age, of, context.horizon()))
+        };
+        let Some((sums, complete_at)) = found.filter(is_usable) else {
+            context.metrics.head_sum_misses.inc_by(u64::from(max_age >= DEMANDED_AGE_MIN));
             return None;
         };
-        let scope = QueryScope::new(context, &snapshot, TimeRange::ALL, false);
-        let is_recent = complete_at + max_age >= freshness.began_at();
-        inject_bug!("bug::head_sums_of_any_age", let is_recent = true);
-        let has_deletion = snapshot.view.first_deletion(tenant, sums.revision).is_some();
-        inject_bug!("bug::head_sums_of_deleted", let has_deletion = false);
-        if !is_recent
-            || has_deletion
-            || !has_families(&sums, families)
-            || sums.fingerprint != scope.fingerprint(&context.rollup_options())
-        {
-            context.metrics.head_sum_misses.inc_by(misses);
-            return None;
-        }
         freshness.set_sums(tenant, (Arc::clone(&sums), complete_at));
+        freshness.record(complete_at);
         snapshot.head_sums = Some(sums);
         Some((snapshot, complete_at))
     }

@@ -66,12 +66,12 @@ impl ManifestId {
     }
 }
 
-pub(super) fn run_key(tenant: &TenantId, run: &Run) -> String {
+pub(crate) fn run_key(tenant: &TenantId, run: &Run) -> String {
     format!("{}/{:016x}", directory(tenant, "runs"), run.id)
 }
 
 /// What a run adds, and what it retracts.
-pub(super) fn run_rollups(tenant: &TenantId, run: &Run) -> [StoredRollup; 2] {
+pub(crate) fn run_rollups(tenant: &TenantId, run: &Run) -> [StoredRollup; 2] {
     let (object, border) = (Arc::<str>::from(run_key(tenant, run)), run.added_bytes);
     [0..border, border..border.saturating_add(run.retracted_bytes)]
         .map(|bytes| StoredRollup { object: Arc::clone(&object), bytes })

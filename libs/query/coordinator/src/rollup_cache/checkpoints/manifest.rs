@@ -27,17 +27,17 @@ const BYTES_MIN_FACTOR: u64 = 8;
 const FOOTERS_AT_ONCE: usize = 128;
 
 /// A checkpoint as it applies to one snapshot.
-pub(super) struct MatchedCheckpoint {
-    pub(super) manifest: Arc<RollupCheckpoint>,
+pub(crate) struct MatchedCheckpoint {
+    pub(crate) manifest: Arc<RollupCheckpoint>,
     /// The first minute for which its sums still hold.
-    pub(super) from: Minute,
+    pub(crate) from: Minute,
     /// The sources of the snapshot, which say whether they are summed.
     pub(super) sources: TenantSnapshot,
 }
 
 impl QueryContext {
     /// The first minute that the checkpoints of a tenant should have. `None` if it should have none.
-    pub(super) fn checkpoint_start(&self, snapshot: &TenantSnapshot) -> Option<Minute> {
+    pub(crate) fn checkpoint_start(&self, snapshot: &TenantSnapshot) -> Option<Minute> {
         let bytes_min = self.config.merge_rollups_above.0.saturating_mul(BYTES_MIN_FACTOR);
         if bytes_min == 0 {
             return None;

@@ -19,6 +19,9 @@ use crate::fanout::scope::QueryScope;
 use crate::partial::missing::MissingSources;
 use crate::rollup_cache::RollupReader;
 use crate::rollup_cache::encode::{SumSpec, require_complete, select_all};
+use crate::rollup_cache::plan::run_terms;
+use crate::rollup_cache::reader::SumError;
+use crate::rollup_cache::store::merge_error;
 use crate::routing::PeerQuerier;
 use crate::timeout::with_timeout;
 
@@ -29,7 +32,7 @@ const PARTITIONS_MAX: u64 = 16;
 const OBJECT_MEMORY_DIVISOR: u64 = 3;
 
 /// The level of the runs that head sums have besides those of a checkpoint. They last for minutes at most.
-pub(super) const HEAD_SUMS_LEVEL: u32 = u32::MAX - 1;
+pub(crate) const HEAD_SUMS_LEVEL: u32 = u32::MAX - 1;
 
 /// What goes into a run.
 #[derive(Clone, Copy)]
@@ -58,7 +61,7 @@ pub(super) struct RunHistory {
 }
 
 /// The services of a partition of a run.
-pub(super) fn run_services(run: &Run) -> ServiceSet {
+pub(crate) fn run_services(run: &Run) -> ServiceSet {
     ServiceSet::partition(run.partition, run.partitions)
 }
 
@@ -175,15 +178,23 @@ impl RunWriter<'_> {
         run: Run,
         mut passes: u32,
     ) -> Result<WriteRunResponse, ServiceError> {
-        let RollupReader { store, scope: scope @ QueryScope { context, snapshot, .. } } =
+        let RollupReader { store, scope: scope @ QueryScope { context, snapshot, .. }, .. } =
             self.reader;
         let read = |plan: RollupPlan| async move {
-            let split = match input {
-                RunInput::Sources(split) => split,
-                RunInput::Runs(runs) => return self.reader.read_runs(runs, plan.selection()).await,
+            let (selection, mut missing) = (plan.selection(), MissingSources::default());
+            let sum = match input {
+                RunInput::Sources(split) => {
+                    scope.with_range(plan.range()).roll_up(&plan, split, &mut missing).await
+                }
+                RunInput::Runs(runs) => {
+                    let terms = run_terms(&snapshot.tenant, runs, selection);
+                    match self.reader.add_terms(&terms, selection).await {
+                        Ok((sum, _)) => Ok(sum),
+                        Err(SumError::Failed(error)) => Err(error),
+                        Err(SumError::Unreadable(_)) => Err(merge_error("a run is gone").into()),
+                    }
+                }
             };
-            let mut missing = MissingSources::default();
-            let sum = scope.with_range(plan.range()).roll_up(&plan, split, &mut missing).await;
             require_complete(sum, &missing)
         };
         let steps: &[u32] = match run.level {
@@ -194,7 +205,7 @@ impl RunWriter<'_> {
             RunInput::Sources(_) => snapshot.select_blocks(plan.range(), |_| true),
             RunInput::Runs(_) => Vec::new(),
         };
-        blocks.retain(|block| !block.is_summed && !snapshot.is_increment());
+        blocks.retain(|block| !block.is_summed);
         let spec = SumSpec { tenant: &snapshot.tenant, plan, steps, blocks: &blocks };
         let sum = context.encode_sum(spec, &mut passes, &|plan| Box::pin(read(plan))).await?;
         context.metrics.run_partitions.inc();

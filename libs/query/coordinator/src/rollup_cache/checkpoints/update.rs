@@ -181,7 +181,7 @@ impl CheckpointUpdate<'_> {
                 new.map(|of| of.block.length).sum::<u64>() / BLOCK_BYTES_PER_RUN_BYTE
             }
         };
-        let (reader, rng) = (RollupReader { store: self.writer.store, scope }, self.writer.rng);
+        let (reader, rng) = (RollupReader::new(self.writer.store, scope), self.writer.rng);
         let spec = RunSpec { input, minutes, families: FamilySet::ALL, level, bytes };
         Box::pin(RunWriter { reader, rng }.write(spec, self.history)).await
     }

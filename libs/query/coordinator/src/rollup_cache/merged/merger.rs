@@ -219,10 +219,7 @@ fn recent_periods(now: Minute) -> Vec<RollupPeriod> {
 
 impl RollupCacheWriter<'_> {
     fn reader<'a>(&'a self, snapshot: &'a TenantSnapshot, plan: &RollupPlan) -> RollupReader<'a> {
-        RollupReader {
-            store: self.store,
-            scope: QueryScope::new(self.context, snapshot, plan.range(), true),
-        }
+        RollupReader::new(self.store, QueryScope::new(self.context, snapshot, plan.range(), true))
     }
 
     /// Computes and stores a merged rollup. Returns its size, or `None` if it is too early for that.

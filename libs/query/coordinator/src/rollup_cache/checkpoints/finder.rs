@@ -1,20 +1,17 @@
-//! Reads rollups from the sums of a checkpoint, and adds what has arrived since.
+//! Finds the checkpoint that a snapshot can use, and counts what has arrived since.
 
 use std::time::Duration;
 
 use clew_engine::{PartialRollup, RollupPlan, SplitSet, decode_ids};
 use clew_model::{TimeRange, UnixNanos};
-use clew_rollup::Minute;
-use clew_runtime::memory_budget;
 
 use super::keys::{ManifestId, manifests_prefix};
 use super::manifest::MatchedCheckpoint;
-use crate::error::{ReadError, ReadResult, is_request_error};
+use crate::error::ReadResult;
 use crate::fanout::leaf_query::{FetchDetail, FetchLeafQuery};
 use crate::fanout::scope::QueryScope;
 use crate::partial::missing::MissingSources;
 use crate::rollup_cache::RollupReader;
-use crate::rollup_cache::reader::has_dimensions;
 use crate::rollup_cache::store::ObjectListing;
 
 const LISTING_AGE_MAX: Duration = Duration::from_secs(5);
@@ -26,59 +23,12 @@ const MANIFESTS_TRIED: usize = 2;
 const STRAYS_AT_ONCE: usize = 32_768;
 
 impl RollupReader<'_> {
-    /// The rollup of the plan from some minute on, or `None` if there is no checkpoint for it.
-    pub(crate) async fn read_checkpoint(
-        self,
-        plan: &RollupPlan,
-        missing: &mut MissingSources,
-    ) -> ReadResult<Option<(Minute, PartialRollup)>> {
-        let minutes = &plan.selection().minutes;
-        let starting_at = |from: Minute| plan.with_minutes(minutes.start.max(from)..minutes.end);
-        let (from, (summed, newer)) = if let Some(sums) = &self.scope.snapshot.head_sums {
-            if !has_dimensions(plan) || minutes.end <= sums.from_minute {
-                return Ok(None);
-            }
-            let plan = starting_at(sums.from_minute);
-            let summed = self.read_runs_with_subtotal(&sums.runs, plan.selection()).await;
-            if summed.as_ref().is_err_and(|error| !is_request_error(error)) {
-                return Err(ReadError::Restart);
-            }
-            (sums.from_minute, (summed, Ok(PartialRollup::default())))
-        } else {
-            let Some(matched) = self.find_checkpoint(plan).await else { return Ok(None) };
-            let plan = &starting_at(matched.from);
-            let parts = futures::join!(
-                self.read_runs_with_subtotal(&matched.manifest.runs, plan.selection()),
-                self.scope.read_unsummed(&matched, plan, missing)
-            );
-            (matched.from, parts)
-        };
-        let mut sum = match summed {
-            Ok(sum) => sum,
-            Err(error) if is_request_error(&error) => return Err(error.into()),
-            Err(error) => {
-                tracing::debug!(problem = %error, "cannot read a checkpoint");
-                return Ok(None);
-            }
-        };
-        let (newer, mut reservation) = (newer?, memory_budget::new_reservation());
-        reservation.grow(sum.bytes() + newer.bytes()).await?;
-        let add = move || {
-            sum.merge(newer);
-            sum.rollup.subtract_limited(std::mem::take(&mut sum.retracted));
-            sum
-        };
-        self.scope.context.metrics.checkpoint_reads.inc();
-        Ok(Some((from, self.scope.context.compute(add).await?)))
-    }
-
-    async fn find_checkpoint(self, plan: &RollupPlan) -> Option<MatchedCheckpoint> {
-        let (selection, prefix) = (plan.selection(), manifests_prefix(&self.scope.snapshot.tenant));
-        if !has_dimensions(plan)
-            || selection.minutes.end <= self.scope.context.checkpoint_start(self.scope.snapshot)?
-        {
+    pub(crate) async fn find_checkpoint(self, plan: &RollupPlan) -> Option<MatchedCheckpoint> {
+        let QueryScope { context, snapshot, .. } = self.scope;
+        if plan.selection().minutes.end <= context.checkpoint_start(snapshot)? {
             return None;
         }
+        let prefix = manifests_prefix(&snapshot.tenant);
         if let Some(cached) = self.store.cached_listing(&prefix, LISTING_AGE_MAX) {
             let matched = self.match_any(&cached, plan).await;
             if matched.is_some() || cached.is_empty() {
@@ -96,8 +46,12 @@ impl RollupReader<'_> {
     ) -> Option<MatchedCheckpoint> {
         for id in ManifestId::from_listing(listing).into_iter().take(MANIFESTS_TRIED) {
             if let Ok(manifest) = id.read(self.store, &self.scope.snapshot.tenant).await
-                && let Some(matched) =
-                    self.scope.match_checkpoint(manifest, plan.options()).await.ok()?
+                && let Some(matched) = self
+                    .scope
+                    .with_range(plan.range())
+                    .match_checkpoint(manifest, plan.options())
+                    .await
+                    .ok()?
             {
                 return Some(matched);
             }
@@ -108,7 +62,7 @@ impl RollupReader<'_> {
 
 impl QueryScope<'_> {
     /// What the sources that are not summed add to the sums, and what they retract.
-    async fn read_unsummed(
+    pub(crate) async fn read_unsummed(
         self,
         matched: &MatchedCheckpoint,
         plan: &RollupPlan,
