@@ -2,6 +2,8 @@
 
 from pathlib import Path
 
+from checkpoints import READS as CHECKPOINT_READS
+from checkpoints import wait_summed
 from compaction import wait_for
 from harness import Clew, Start, http
 from ledger import CLIENT, SECOND, SERVER
@@ -36,6 +38,11 @@ def merged_edges(server: Clew) -> dict[tuple[str, ...], float]:
 
     wait_for(is_merged, "a merged rollup is read")
     return first
+
+
+def wait_for_merges(server: Clew) -> None:
+    rounds = server.metric(ROUNDS)
+    wait_for(lambda: server.metric(ROUNDS) > rounds + 1 and server.metric(UNMERGED) == 0, "all hours are merged")
 
 
 def expected(**callees: int) -> dict[tuple[str, ...], float]:
@@ -73,7 +80,7 @@ def test_a_range_that_slides_reuses_the_sum_of_its_middle_until_that_changes(cle
     sender = Sender(server)
     # Subtotals are only cached while there are recent blocks.
     send_call(sender, "cart")
-    hour = (sender.start // SECOND // 3_600 - 2) * 3_600
+    hour = (sender.start // SECOND // 3_600 - 5) * 3_600
     sender.start = hour * SECOND
     # Minute `m` has `m` requests, so each range has another sum.
     spans = [sender.span(SERVER, after=(minute * 60 + 1) * SECOND) for minute in range(60) for _ in range(minute)]
@@ -86,20 +93,38 @@ def test_a_range_that_slides_reuses_the_sum_of_its_middle_until_that_changes(cle
         assert [each["requests"] for each in health["services"]] == [sum(range(first, first + 43)) + surplus]
         assert server.metric(READS) > reads
 
-    def wait_for_merges() -> None:
-        rounds = server.metric(ROUNDS)
-        wait_for(lambda: server.metric(ROUNDS) > rounds + 1 and server.metric(UNMERGED) == 0, "all hours are merged")
-
-    wait_for_merges()
+    wait_for_merges(server)
     for first in range(1, 9):
         check(first, 0)
     assert server.metric(SUBTOTAL_HITS) >= 8
 
     sender.send("till", [sender.span(SERVER, after=20 * 60 * SECOND)])
     server.flush()
-    wait_for_merges()
+    wait_for_merges(server)
     # No shared result has this range, but it has the same middle as the last one.
     check(9, 1)
+
+
+def test_a_busy_hour_is_only_merged_when_it_leaves_the_checkpoint(clew: Start) -> None:
+    # With this setting, an hour with 32 KiB of blocks is busy.
+    server = clew("querier.merge_rollups_above=1", "compactor.poll_interval=1h")
+    sender = Sender(server)
+    old, recent = (sender.start // SECOND // 3_600 - age for age in (6, 2))
+    for hour in old, recent:
+        sender.start = hour * 3_600 * SECOND
+        sender.send("till", [sender.span(SERVER, after=(1 + at) * SECOND) for at in range(3_000)])
+        server.flush()
+    wait_summed(server)
+    wait_for_merges(server)
+    periods = {tuple(map(int, path.name.split("-")[:2])) for path in merged_rollups(server)}
+    quarters = {(old * 60 + minute, 15) for minute in range(0, 60, 15)}
+    assert {(start, length) for start, length in periods if length < 1_440} == {(old * 60, 60), *quarters}
+
+    for hour, reads in (old, READS), (recent, CHECKPOINT_READS):
+        before = server.metric(reads)
+        health = server.get("/api/service-health", start=hour * 3_600, end=(hour + 1) * 3_600).json()
+        assert [each["requests"] for each in health["services"]] == [3_000]
+        assert server.metric(reads) > before
 
 
 def test_nothing_is_merged_while_a_head_does_not_respond(clew: Start) -> None:

@@ -4,7 +4,6 @@ use std::ops::Range;
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use clew_engine::{RollupPlan, SplitSet};
-use clew_model::time::HOUR_MINUTES;
 use clew_proto::query::v1::leaf_request::LeafOperation;
 use clew_proto::query::v1::rollup_checkpoint::Run;
 use clew_proto::query::v1::{WriteRunRequest, WriteRunResponse};
@@ -30,6 +29,10 @@ const PARTITIONS_MAX: u64 = 16;
 
 /// The expected size of a partition is at most the memory of a query divided by this.
 const OBJECT_MEMORY_DIVISOR: u64 = 3;
+
+/// The longest step of a run. With a step of an hour, it would repeat its largest tables to save half of the
+/// cells.
+const LONG_STEP_MINUTES: u32 = 30;
 
 /// The level of the runs that head sums have besides those of a checkpoint. They last for minutes at most.
 pub(crate) const HEAD_SUMS_LEVEL: u32 = u32::MAX - 1;
@@ -199,7 +202,7 @@ impl RunWriter<'_> {
         };
         let steps: &[u32] = match run.level {
             0 | HEAD_SUMS_LEVEL => &[1],
-            _ => &[1, SHORT_STEP_MINUTES, HOUR_MINUTES],
+            _ => &[1, SHORT_STEP_MINUTES, LONG_STEP_MINUTES],
         };
         let mut blocks = match input {
             RunInput::Sources(_) => snapshot.select_blocks(plan.range(), |_| true),

@@ -29,6 +29,10 @@ const ROUND_INTERVAL: Duration = Duration::from_secs(5);
 /// their own objects if these have as many. An object is held in memory until it is uploaded.
 const LARGE_PERIOD_BYTES: u64 = 128 << 20;
 
+/// A busy hour is merged this many minutes before it begins to leave the checkpoint, from whose runs it is
+/// added up. Earlier, it would be stored twice, and merged again after each compaction of its blocks.
+const CHECKPOINT_MARGIN: u32 = 30;
+
 /// A round starts no further merge after this time.
 const ROUND_DURATION_MAX: Duration = Duration::from_secs(10);
 
@@ -186,10 +190,15 @@ impl<'a> RollupMerger<'a> {
                 )
             };
             let mut inputs = inputs_of(periods.clone());
-            inputs.retain(|_, inputs| inputs.block_bytes >= bytes_min);
-            let large_hours = inputs.iter().filter(|(period, inputs)| {
-                period.length == HOUR_MINUTES && inputs.block_bytes >= large_hour_bytes(bytes_min)
+            let is_busy = |inputs: &PeriodInputs| inputs.block_bytes >= large_hour_bytes(bytes_min);
+            let due_until = context
+                .checkpoint_start(&snapshot)
+                .map_or(Minute::MAX, |start| start + CHECKPOINT_MARGIN + HOUR_MINUTES);
+            inputs.retain(|period, of| {
+                of.block_bytes >= bytes_min && (period.minutes().end <= due_until || !is_busy(of))
             });
+            let large_hours =
+                inputs.iter().filter(|(period, of)| period.length == HOUR_MINUTES && is_busy(of));
             let quarters = large_hours.flat_map(|(hour, _)| hour.parts()).collect();
             for (period, PeriodInputs { fingerprint, .. }) in
                 inputs_of(quarters).iter().chain(&inputs)
