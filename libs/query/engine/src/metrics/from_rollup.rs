@@ -60,15 +60,14 @@ impl PartialMetrics {
     }
 }
 
-/// Counts the spans of a block's rollup with their senders' weights, or returns `None` if the result
-/// might not be exact. The inner error belongs to the query.
+/// Counts the spans of a thinned block's rollup with their senders' weights, or returns `None` if the
+/// result might not be exact. The inner error belongs to the query.
 pub(crate) fn aggregate_block_rollup(
     rollup: &Rollup,
     plan: &MetricsPlan,
     counted_spans: CountedSpanIds,
-    is_downsampled: bool,
 ) -> Option<Result<SourceMetrics, QueryError>> {
-    let groups = group_series(rollup.series(), plan.rollup_filter()?, plan, is_downsampled)?;
+    let groups = group_series(rollup.series(), plan.rollup_filter()?, plan, true)?;
     Some(aggregate_cells(rollup, &groups, plan).map(|(counts, spans)| SourceMetrics {
         counts,
         undecided: Vec::new(),

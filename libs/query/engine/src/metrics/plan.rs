@@ -305,7 +305,7 @@ impl MetricsPlan {
         self.compiled.rollup_filter.as_ref().filter(|_| !self.without_rollups)
     }
 
-    /// Whether blocks answer from their rollups if they can.
+    /// Whether thinned blocks answer from their rollups if they can.
     pub fn uses_rollups(&self) -> bool {
         self.rollup_selection().is_some()
     }

@@ -8,8 +8,7 @@ use clew_traceql::FieldRef;
 use clew_traceql::ast::{MetricsFunction, MetricsQuery};
 use clew_traceql::plan::Intrinsic;
 
-/// The part of its rollup from which a block answers on its own. That is only done for counts:
-/// otherwise, its index is as quick.
+/// The part of its rollup from which a thinned block answers on its own. That is only done for counts.
 pub(super) fn select_block_rollup(
     filter: &RollupFilter,
     query: &MetricsQuery,

@@ -9,8 +9,7 @@ use bytes::Bytes;
 use clew_block::{Block, BlockSearcher, SectionKind};
 use clew_model::{Trace, TraceId, inject_bug};
 use clew_rollup::{
-    DIRECTORY_READ_BYTES, Rollup, RollupDirectory, RollupOptions, RollupSelection, decode_chunks,
-    verify_chunks,
+    DIRECTORY_READ_BYTES, Rollup, RollupDirectory, RollupOptions, RollupSelection, verify_chunks,
 };
 use clew_runtime::memory_budget;
 use futures::TryFutureExt;
@@ -62,44 +61,31 @@ impl BlockSource {
         self.rollup_without(&block, &[], &plan, |usage| usage).await
     }
 
-    /// Answers a metrics query from the block's rollup, or returns `None` if that is not exact.
+    /// Answers a metrics query from the rollup of a block that sampling has thinned, because only that has the
+    /// removed traces. `None` if that is not exact, and for other blocks, whose index is quicker.
     pub(super) async fn metrics_from_rollup(
         &self,
         plan: &MetricsPlan,
     ) -> Result<Option<SourceMetrics>, QueryError> {
         let Some(selection) = plan.rollup_selection() else { return Ok(None) };
         let block = self.open_block().await?;
-        if block.rollup_range().is_none() {
+        if block.rollup_range().is_none() || !block.footer().compaction_meta.is_downsampled {
             return Ok(None);
         }
-        // Each span counts with the weight from its sender. Only the index rounds weights span by
-        // span, but only the rollup has the traces that sampling has removed.
+        // Each span counts with the weight from its sender.
         let attribute = plan.weight_source().attribute();
-        let is_downsampled = block.footer().compaction_meta.is_downsampled;
-        let weights = is_downsampled
-            && self.stored_rollup_options(&block).await?.is_some_and(|stored| {
-                !stored.is_legacy() && stored.weight_attribute.as_deref() == attribute
-            });
+        let weights = self.stored_rollup_options(&block).await?.is_some_and(|stored| {
+            !stored.is_legacy() && stored.weight_attribute.as_deref() == attribute
+        });
         if !weights && block.has_sender_weights(attribute) {
-            return Ok(None);
-        }
-        let is_here = |id: &TraceId| block.filter().contains(id);
-        let has_deleted = self.block.deleted.iter().any(is_here);
-        let has_excluded = has_deleted || plan.split().ids().iter().any(is_here);
-        // The traces that sampling has removed are only in the rollup.
-        if has_excluded && !is_downsampled {
             return Ok(None);
         }
         let selection = RollupSelection { weights, ..selection.clone() };
         let rollup_plan = RollupPlan::new(selection).with_split(plan.split().ids().iter().copied());
-        let excluded = match has_excluded {
-            true => self.excluded_traces(&block, &rollup_plan).await?,
-            false => Vec::new(),
-        };
+        let excluded = self.excluded_traces(&block, &rollup_plan).await?;
         let counted = self.counted_span_ids(plan).await?;
         let plan = plan.clone();
-        let aggregate =
-            move |rollup: Rollup| aggregate_block_rollup(&rollup, &plan, counted, is_downsampled);
+        let aggregate = move |rollup: Rollup| aggregate_block_rollup(&rollup, &plan, counted);
         self.rollup_without(&block, &excluded, &rollup_plan, aggregate).await?.transpose()
     }
 
@@ -149,11 +135,7 @@ impl BlockSource {
                 while let Some(chunks) = reads.next().await {
                     let (chunks, sum, selection) =
                         (chunks?, stored.clone(), plan.selection().clone());
-                    self.compute(move || {
-                        sum.add(decode_chunks(&chunks, &selection)?);
-                        Ok(())
-                    })
-                    .await?;
+                    self.compute(move || Ok(sum.add_chunks(&chunks, &selection)?)).await?;
                     reservation.set(stored.bytes()).await?;
                 }
             }
