@@ -10,9 +10,10 @@ use std::sync::Arc;
 use clew_coordinator::{MissingSources, PartialResult};
 use clew_diagnose::Cause;
 use clew_diagnose::changes::{
-    ChangeTimeline, Dependency, OperationChanges, PresenceChange, ReleaseComparison,
-    ReleaseVerdict, ServiceOperation, ServiceRelease, ServiceTraffic, VersionTable,
-    continue_canary, find_releases, find_undated_versions, has_more_tokens, operation_stats,
+    ChangeTimeline, Dependency, DependencyChanges, OperationChanges, PresenceChange,
+    ReleaseComparison, ReleaseVerdict, ServiceCounts, ServiceOperation, ServiceRelease,
+    ServiceTraffic, VersionTable, continue_canary, find_releases, find_undated_versions,
+    has_more_tokens, operation_stats,
 };
 use clew_model::semconv::SERVICE_VERSION;
 use clew_model::time::{DAY_MINUTES, HOUR_MINUTES};
@@ -36,7 +37,8 @@ const RELEASES_MAX: usize = 100;
 pub const RELEASE_OPERATIONS_MAX: usize = 50;
 const CHANGES_MAX: usize = 200;
 
-/// If the operations of all services do not fit into memory, they are read in up to this many parts.
+/// Services that do not fit into memory are divided into this many parts, until there are that many in all.
+const PARTITIONS_GROWTH: u32 = 4;
 const PARTITIONS_MAX: u32 = 64;
 
 /// Number of services whose histograms are read at a time.
@@ -138,19 +140,24 @@ pub async fn find_changes(
 
     // Even for one service, the traffic of all tells whether it could have been seen.
     let selector = request.clone();
-    let count = move |timeline: &ChangeTimeline, rollup: &Rollup| {
-        let versions =
-            VersionTable::from_rollup(timeline, rollup, |service| selector.selects(service));
-        (Arc::new(ServiceTraffic::new(timeline, rollup)), versions)
+    let count = move |(counts, versions): &mut (ServiceCounts, VersionTable),
+                      timeline: &ChangeTimeline,
+                      rollup: &Rollup| {
+        counts.add(timeline, rollup);
+        versions.add(timeline, rollup, |service| selector.selects(service));
     };
-    let all = changes.read(version_selection(ServiceSet::All), &ServiceScope::ALL).await?;
-    let (traffic, versions) = changes.compute(all, count).await?;
+    let (counts, versions) =
+        changes.fold(version_selection(ServiceSet::All), &ServiceScope::ALL, count).await?;
+    let steps = timeline.clone();
+    let traffic = Arc::new(reader.compute(move || ServiceTraffic::new(&steps, counts)).await?);
     let of_calls = Arc::clone(&traffic);
-    let find = move |_: &ChangeTimeline, calls: &Rollup| of_calls.find_dependency_changes(calls);
+    let find = move |found: &mut DependencyChanges, _: &ChangeTimeline, calls: &Rollup| {
+        found.add(&of_calls, calls);
+    };
     // Requests tell by which rules the calls were counted.
     let families = FamilySet::from_slice(&[SeriesFamily::Calls, SeriesFamily::Requests]);
     let calls = RollupSelection { families, ..select_counts(SeriesFamily::Calls) };
-    let mut dependencies = changes.evaluate(calls, find).await?;
+    let mut dependencies = changes.fold(calls, &request.scope, find).await?.finish(&traffic);
     dependencies.retain(|PresenceChange { subject, .. }| {
         // Peers have no namespace, so the service that uses them decides.
         let ends = [&subject.caller, &subject.service];
@@ -202,10 +209,7 @@ pub(crate) async fn releases_near(
     let timeline = ChangeTimeline::new(window, None);
     let scope = ServiceScope::ALL;
     let mut changes = ChangeReader::new(reader, &timeline, &scope);
-    let count = |timeline: &ChangeTimeline, rollup: &Rollup| {
-        VersionTable::from_rollup(timeline, rollup, |_| true)
-    };
-    let versions = changes.evaluate(version_selection(ServiceSet::Named(services)), count).await?;
+    let versions = changes.count_versions(ServiceSet::Named(services), |_| true).await?;
     let (releases, _) = changes.find_releases(versions).await?;
     missing.merge(changes.missing);
     Ok(releases)
@@ -271,56 +275,48 @@ impl<'a> ChangeReader<'a> {
         Ok((rollups, reservations))
     }
 
-    /// Adds up rollups and evaluates the sum, outside of the async threads.
-    async fn compute<T: Send + 'static>(
-        &self,
-        (rollups, _reservations): (Vec<Rollup>, Vec<MemoryReservation>),
-        evaluate: impl FnOnce(&ChangeTimeline, &Rollup) -> T + Send + 'static,
-    ) -> Result<T, ServiceError> {
-        let timeline = self.timeline.clone();
-        let work = move || {
-            let mut sum = Rollup::default();
-            rollups.into_iter().for_each(|rollup| sum.merge(rollup));
-            evaluate(&timeline, &sum)
-        };
-        self.reader.compute(work).await
-    }
-
-    async fn evaluate<T: Send + 'static>(
+    /// Calls `add` with the whole timeline of some of the selected services at a time: of all, if they fit
+    /// into memory.
+    async fn fold<T: Default + Send + 'static>(
         &mut self,
         selection: RollupSelection,
-        evaluate: impl FnOnce(&ChangeTimeline, &Rollup) -> T + Send + 'static,
+        scope: &ServiceScope,
+        mut add: impl FnMut(&mut T, &ChangeTimeline, &Rollup) + Send + 'static,
     ) -> Result<T, ServiceError> {
-        let read = self.read(selection, self.scope).await?;
-        self.compute(read, evaluate).await
+        let (mut result, mut pending) = (T::default(), vec![(selection.services.clone(), 1)]);
+        while let Some((services, parts)) = pending.pop() {
+            let can_divide = parts < PARTITIONS_MAX && !matches!(services, ServiceSet::Named(_));
+            let part = RollupSelection { services: services.clone(), ..selection.clone() };
+            let (rollups, _reservations) = match Box::pin(self.read(part, scope)).await {
+                Err(error) if memory_budget::is_too_large(&error) && can_divide => {
+                    let part =
+                        |at| (services.subdivide(at, PARTITIONS_GROWTH), parts * PARTITIONS_GROWTH);
+                    pending.extend((0..PARTITIONS_GROWTH).map(part));
+                    continue;
+                }
+                read => read?,
+            };
+            let timeline = self.timeline.clone();
+            let work = move || {
+                let mut sum = Rollup::default();
+                rollups.into_iter().for_each(|rollup| sum.merge(rollup));
+                add(&mut result, &timeline, &sum);
+                (result, add)
+            };
+            (result, add) = self.reader.compute(work).await?;
+        }
+        Ok(result)
     }
 
     async fn find_operation_changes(
         &mut self,
         only: Option<&Arc<str>>,
     ) -> Result<OperationChanges, ServiceError> {
-        let mut changes = OperationChanges::default();
-        let mut pending = vec![(0, 1)];
-        while let Some((number, count)) = pending.pop() {
-            let services = match only {
-                Some(service) => ServiceSet::Named(vec![Arc::clone(service)]),
-                None => ServiceSet::partition(number, count),
-            };
-            let counts = select_counts(SeriesFamily::Operations);
-            let can_divide = only.is_none() && count < PARTITIONS_MAX;
-            match self.read(RollupSelection { services, names: true, ..counts }, self.scope).await {
-                Err(error) if memory_budget::is_too_large(&error) && can_divide => {
-                    pending.extend([(2 * number, 2 * count), (2 * number + 1, 2 * count)]);
-                }
-                read => {
-                    let add = move |timeline: &ChangeTimeline, rollup: &Rollup| {
-                        changes.add(timeline, rollup);
-                        changes
-                    };
-                    changes = self.compute(read?, add).await?;
-                }
-            }
-        }
+        let services =
+            only.map_or(ServiceSet::All, |name| ServiceSet::Named(vec![Arc::clone(name)]));
+        let counts =
+            RollupSelection { services, names: true, ..select_counts(SeriesFamily::Operations) };
+        let changes = self.fold(counts, self.scope, OperationChanges::add).await?;
         for service in &changes.overflowed {
             let why = "there are more names than rollups keep";
             self.missing.add("overflow", format!("the operations of {}", service.name), why);
@@ -366,10 +362,18 @@ impl<'a> ChangeReader<'a> {
         services: ServiceSet,
     ) -> Result<VersionTable, ServiceError> {
         let selector = request.clone();
-        let count = move |timeline: &ChangeTimeline, rollup: &Rollup| {
-            VersionTable::from_rollup(timeline, rollup, |service| selector.selects(service))
+        self.count_versions(services, move |service| selector.selects(service)).await
+    }
+
+    async fn count_versions(
+        &mut self,
+        services: ServiceSet,
+        is_selected: impl Fn(&ServiceIdentity) -> bool + Send + 'static,
+    ) -> Result<VersionTable, ServiceError> {
+        let count = move |table: &mut VersionTable, timeline: &ChangeTimeline, rollup: &Rollup| {
+            table.add(timeline, rollup, &is_selected);
         };
-        self.evaluate(version_selection(services), count).await
+        self.fold(version_selection(services), self.scope, count).await
     }
 
     async fn compare_versions(
@@ -412,12 +416,10 @@ impl<'a> ChangeReader<'a> {
         let earlier = baseline.start.saturating_sub(CANARY_MINUTES_MAX)..baseline.end;
         let timeline = ChangeTimeline::with_step(window, earlier, step.max(HOUR_MINUTES));
         let mut longer = ChangeReader::new(self.reader, &timeline, self.scope);
-        let find = |timeline: &ChangeTimeline, rollup: &Rollup| {
-            find_releases(timeline, &VersionTable::from_rollup(timeline, rollup, |_| true))
-        };
-        let selection = version_selection(ServiceSet::Named(Vec::from_iter(names)));
-        let mut found = longer.evaluate(selection, find).await?;
+        let table =
+            longer.count_versions(ServiceSet::Named(Vec::from_iter(names)), |_| true).await?;
         self.missing.merge(longer.missing);
+        let mut found = self.reader.compute(move || find_releases(&timeline, &table)).await?;
         found.retain(|release| {
             !known.iter().any(|of| of.service == release.service && of.version == release.version)
         });
@@ -449,16 +451,15 @@ impl<'a> ChangeReader<'a> {
             let services = releases.iter().map(|release| Arc::clone(&release.service.name));
             let counts = version_selection(ServiceSet::Named(services.collect()));
             let selection = RollupSelection { names: true, histograms: counts.families, ..counts };
-            let compare_all = move |_: &ChangeTimeline, rollup: &Rollup| {
-                let compare = |release: ServiceRelease| {
+            let compare_all = move |all: &mut Vec<_>, _: &ChangeTimeline, rollup: &Rollup| {
+                all.extend(releases.iter().map(|release| {
                     let [old, new] = release.compared_versions().map(|(version, minutes)| {
-                        operation_stats(rollup, &release, version, minutes)
+                        operation_stats(rollup, release, version, minutes)
                     });
-                    (release, ReleaseComparison::new(old, new))
-                };
-                Vec::from_iter(releases.into_iter().map(compare))
+                    (release.clone(), ReleaseComparison::new(old, new))
+                }));
             };
-            compared.extend(self.evaluate(selection, compare_all).await?);
+            compared.extend(self.fold(selection, self.scope, compare_all).await?);
         }
         for release in in_spans {
             let comparison = self.spans.compare(&release, &mut self.missing).await;

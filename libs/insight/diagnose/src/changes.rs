@@ -24,7 +24,10 @@ pub use releases::{
 };
 pub use timeline::{ChangeTimeline, StepCounts};
 pub use tokens::has_more_tokens;
-pub use topology::{Dependency, OperationChanges, ServiceOperation, ServiceTraffic};
+pub use topology::{
+    Dependency, DependencyChanges, OperationChanges, ServiceCounts, ServiceOperation,
+    ServiceTraffic,
+};
 pub use versions::{VersionTable, VersionTraffic, is_entry_kind};
 
 #[cfg(test)]

@@ -116,7 +116,11 @@ fn messages_that_still_wait_are_no_new_dependency() {
                 rollup.stats_mut(START + at, &series).count = count;
             }
         }
-        let found = ServiceTraffic::new(&timeline(), &rollup).find_dependency_changes(&rollup);
+        let (mut counts, mut calls) = (ServiceCounts::default(), DependencyChanges::default());
+        counts.add(&timeline(), &rollup);
+        let traffic = ServiceTraffic::new(&timeline(), counts);
+        calls.add(&traffic, &rollup);
+        let found = calls.finish(&traffic);
         assert_eq!(found.len(), changes, "{found:?}");
     }
 }

@@ -97,16 +97,20 @@ impl ChangeTimeline {
             Some(*positions.entry(key(series)?).or_insert(next))
         };
         let of_series: Vec<Option<usize>> = rollup.series().iter().map(position_of).collect();
-        let mut counts = vec![StepCounts::new(); positions.len()];
+        // Lists are much quicker to append to than maps. The cells of a step come one after the other.
+        let mut counts = vec![Vec::<(usize, u64)>::new(); positions.len()];
         for (minute, cells) in rollup.indexed() {
             let Some(step) = self.step_at(minute) else { continue };
             for (series, stats) in cells.filter(|(_, stats)| stats.count > 0) {
-                if let Some(position) = of_series[series] {
-                    *counts[position].entry(step).or_default() += stats.count;
+                let Some(position) = of_series[series] else { continue };
+                match counts[position].last_mut() {
+                    Some((last, count)) if *last == step => *count += stats.count,
+                    _ => counts[position].push((step, stats.count)),
                 }
             }
         }
-        positions.into_iter().map(|(key, at)| (key, std::mem::take(&mut counts[at]))).collect()
+        let mut take = |at: usize| StepCounts::from_iter(std::mem::take(&mut counts[at]));
+        positions.into_iter().map(|(key, at)| (key, take(at))).collect()
     }
 }
 

@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use clew_rollup::{
-    CallSide, ConnectionType, NamePrecision, Rollup, RollupSeries, ServiceIdentity, without_ids,
+    CallSide, ConnectionType, Minute, NamePrecision, Rollup, RollupSeries, ServiceIdentity,
+    without_ids,
 };
 
 use super::presence::{PresenceCandidates, PresenceChange, PresenceTransition};
@@ -32,9 +33,17 @@ pub struct ServiceTraffic {
     pub changes: Vec<PresenceChange<ServiceIdentity>>,
 }
 
-impl ServiceTraffic {
-    /// `operations` needs neither names nor histograms.
-    pub fn new(timeline: &ChangeTimeline, operations: &Rollup) -> ServiceTraffic {
+/// The spans of each service, from rollups of some services at a time.
+#[derive(Debug, Default)]
+pub struct ServiceCounts {
+    by_service: BTreeMap<ServiceIdentity, StepCounts>,
+    /// The mean weight of the spans that a rate is made of, and their share of all its spans.
+    rates: BTreeMap<ServiceIdentity, (f64, f64)>,
+}
+
+impl ServiceCounts {
+    /// Adds the whole timeline of some services. `operations` needs neither names nor histograms.
+    pub fn add(&mut self, timeline: &ChangeTimeline, operations: &Rollup) {
         let service_of = |is_counted: fn(u8) -> bool| {
             move |series: &RollupSeries| match series {
                 RollupSeries::Operation { service, kind, .. } if is_counted(*kind) => {
@@ -46,21 +55,29 @@ impl ServiceTraffic {
         let keys = [service_of(|_| true), service_of(is_entry_kind)];
         let [by_service, entries] = keys.map(|key| timeline.count_by(operations, key));
         let [span_weight, entry_weight] = keys.map(|key| mean_weights(operations, key));
+        let total = |counts: &StepCounts| counts.values().sum::<u64>() as f64;
+        for (service, counts) in by_service {
+            // Any span shows that a service is there, but its rate is that of its requests.
+            let rate = match entries.get(&service) {
+                Some(entries) => (entry_weight(&service), total(entries) / total(&counts)),
+                None => (span_weight(&service), 1.0),
+            };
+            self.rates.insert(service.clone(), rate);
+            self.by_service.insert(service, counts);
+        }
+    }
+}
+
+impl ServiceTraffic {
+    pub fn new(timeline: &ChangeTimeline, counts: ServiceCounts) -> ServiceTraffic {
+        let ServiceCounts { by_service, rates } = counts;
         let total = sum_counts(by_service.values());
         let mut tests = PresenceCandidates::default();
         for (service, counts) in &by_service {
-            let weight = if entries.contains_key(service) { &entry_weight } else { &span_weight };
-            tests.test(timeline, service, counts, weight(service), &total);
+            tests.test(timeline, service, counts, rates[service].0, &total);
         }
         let mut changes = tests.finish();
-        // Any span shows that a service is there, but its rate is that of its requests.
-        for change in &mut changes {
-            if let Some(entries) = entries.get(&change.subject) {
-                let [entries, spans] = [entries, &by_service[&change.subject]]
-                    .map(|counts| counts.values().sum::<u64>() as f64);
-                change.per_minute *= entries / spans;
-            }
-        }
+        changes.iter_mut().for_each(|change| change.per_minute *= rates[&change.subject].1);
         changes.sort_by(|a, b| b.per_minute.total_cmp(&a.per_minute));
         ServiceTraffic { timeline: timeline.clone(), by_service, total, changes }
     }
@@ -84,48 +101,6 @@ impl ServiceTraffic {
             PresenceTransition::Appeared => appeared.contains(service),
             PresenceTransition::Vanished => vanished.contains(service),
         }
-    }
-
-    /// The changes among `calls`, without those that follow from a change of either service.
-    pub fn find_dependency_changes(&self, calls: &Rollup) -> Vec<PresenceChange<Dependency>> {
-        let dependency_of = |series: &RollupSeries| match series {
-            RollupSeries::Call { client, server, side: CallSide::Client, .. }
-                if !server.name.is_empty() =>
-            {
-                Some(Dependency { caller: client.clone(), service: server.clone() })
-            }
-            _ => None,
-        };
-        let dependencies = self.timeline.count_by(calls, dependency_of);
-        let weight = mean_weights(calls, dependency_of);
-        let mut tests = PresenceCandidates::default();
-        for (dependency, counts) in &dependencies {
-            // Users and queues have no spans of their own.
-            let ends = [&dependency.caller, &dependency.service];
-            let traffic = ends.into_iter().find_map(|service| self.by_service.get(service));
-            let traffic = traffic.unwrap_or(&self.total);
-            tests.test(&self.timeline, dependency, counts, weight(dependency), traffic);
-        }
-        let (mut changes, has_changed) = (tests.finish(), self.changed_services());
-        changes.retain(|PresenceChange { subject, presence, .. }| {
-            !has_changed(&subject.caller, *presence) && !has_changed(&subject.service, *presence)
-        });
-        let messages = self.timeline.count_by(calls, |series| match series {
-            RollupSeries::Call {
-                client,
-                server,
-                side: CallSide::Client,
-                connection: ConnectionType::Messaging,
-                ..
-            } => Some((client.clone(), server.clone())),
-            _ => None,
-        });
-        changes.retain(|change| !self.is_backlog(change, &messages));
-        // New counting rules rename peers, in every block that is written or merged after an upgrade.
-        if let Some(upgrade) = calls.last_minute_of_earlier_rules() {
-            changes.retain(|change| change.at > upgrade.saturating_add(self.timeline.step));
-        }
-        changes
     }
 
     /// Whether a queue only seems to be new. Messages count as calls to their consumer, but as calls
@@ -156,6 +131,63 @@ impl ServiceTraffic {
         });
         let lacking = consumed[0] * traffic[1] / traffic[0].max(1.0) - consumed[1];
         lacking >= waiting[1] / 3.0
+    }
+}
+
+/// Finds changes of dependencies, from the calls of some clients at a time.
+#[derive(Debug, Default)]
+pub struct DependencyChanges {
+    tests: PresenceCandidates<Dependency>,
+    /// By producer and receiver.
+    messages: BTreeMap<(ServiceIdentity, ServiceIdentity), StepCounts>,
+    /// The last minute that earlier rules have counted.
+    upgrade: Option<Minute>,
+}
+
+impl DependencyChanges {
+    /// Adds the whole timeline of some clients.
+    pub fn add(&mut self, services: &ServiceTraffic, calls: &Rollup) {
+        let dependency_of = |series: &RollupSeries| match series {
+            RollupSeries::Call { client, server, side: CallSide::Client, .. }
+                if !server.name.is_empty() =>
+            {
+                Some(Dependency { caller: client.clone(), service: server.clone() })
+            }
+            _ => None,
+        };
+        let (timeline, weight) = (&services.timeline, mean_weights(calls, dependency_of));
+        for (dependency, counts) in &timeline.count_by(calls, dependency_of) {
+            // Users and queues have no spans of their own.
+            let ends = [&dependency.caller, &dependency.service];
+            let traffic = ends.into_iter().find_map(|service| services.by_service.get(service));
+            let traffic = traffic.unwrap_or(&services.total);
+            self.tests.test(timeline, dependency, counts, weight(dependency), traffic);
+        }
+        self.messages.extend(timeline.count_by(calls, |series| match series {
+            RollupSeries::Call {
+                client,
+                server,
+                side: CallSide::Client,
+                connection: ConnectionType::Messaging,
+                ..
+            } => Some((client.clone(), server.clone())),
+            _ => None,
+        }));
+        self.upgrade = self.upgrade.max(calls.last_minute_of_earlier_rules());
+    }
+
+    /// The changes, without those that follow from a change of either service.
+    pub fn finish(self, services: &ServiceTraffic) -> Vec<PresenceChange<Dependency>> {
+        let (mut changes, has_changed) = (self.tests.finish(), services.changed_services());
+        changes.retain(|PresenceChange { subject, presence, .. }| {
+            !has_changed(&subject.caller, *presence) && !has_changed(&subject.service, *presence)
+        });
+        changes.retain(|change| !services.is_backlog(change, &self.messages));
+        // New counting rules rename peers, in every block that is written or merged after an upgrade.
+        if let Some(upgrade) = self.upgrade {
+            changes.retain(|change| change.at > upgrade.saturating_add(services.timeline.step));
+        }
+        changes
     }
 }
 

@@ -75,12 +75,13 @@ pub struct VersionTable {
 }
 
 impl VersionTable {
-    /// `operations` needs the version as a dimension.
-    pub fn from_rollup(
+    /// Adds the whole timeline of some services. `operations` needs the version as a dimension.
+    pub fn add(
+        &mut self,
         timeline: &ChangeTimeline,
         operations: &Rollup,
         is_selected: impl Fn(&ServiceIdentity) -> bool,
-    ) -> Self {
+    ) {
         let counted = timeline.count_by(operations, |series| match series {
             RollupSeries::Operation { service, kind, detail, .. } if is_selected(service) => {
                 let version = detail.dimensions.label_value(SERVICE_VERSION);
@@ -93,17 +94,15 @@ impl VersionTable {
             }
             _ => None,
         });
-        let mut table = VersionTable::default();
         for ((service, version, are_entry_spans, weight), counts) in counted {
             let Some(version) = version else {
-                table.unknown.insert(service);
+                self.unknown.insert(service);
                 continue;
             };
             let new = || VersionTraffic::new(VersionAttribute::SERVICE_VERSION, true);
-            let traffic = table.services.entry(service).or_insert_with(new);
+            let traffic = self.services.entry(service).or_insert_with(new);
             traffic.add(&version, are_entry_spans, counts, f64::from_bits(weight));
         }
-        table
     }
 
     /// The names of the services for which an attribute has to be read from spans.
