@@ -10,14 +10,17 @@ const PROMQL_EVALUATION: &str = "promql_evaluation";
 /// The error reason for a PromQL query with more series than [`TenantLimit::Series`] allows.
 const PROMQL_SERIES: &str = "promql_series";
 
+/// The error reason for a PromQL query with too many values for its limit, or for its memory.
+pub(crate) const PROMQL_VALUES: &str = "promql_values";
+
 /// How many times a query starts again because a head no longer has its cut.
 pub(crate) const RESTARTS_MAX: usize = 4;
 
 /// Why a step of a query has no result.
 #[derive(Debug)]
 pub(crate) enum ReadError {
-    /// A head was rebuilt, or had no memory to keep a flushed segment, or head sums are not enough.
-    /// The query has to start again with a new snapshot.
+    /// A head was rebuilt, or had no memory to keep a flushed segment. The query has
+    /// to start again with a new snapshot.
     Restart,
     Failed(ServiceError),
 }
@@ -85,25 +88,19 @@ pub(crate) fn invalid_request(message: impl Into<String>) -> ServiceError {
     ServiceError::new(ErrorKind::Invalid, "request", message)
 }
 
-/// An error for a PromQL query that is well-formed, but cannot be evaluated.
-pub(crate) fn evaluation_error(message: String) -> ServiceError {
-    ServiceError::new(ErrorKind::Invalid, PROMQL_EVALUATION, message)
-}
-
 /// Converts an error of the PromQL engine.
 pub fn promql_error(error: clew_promql::PromqlError) -> ServiceError {
-    let message = error.to_string();
-    match error {
-        clew_promql::PromqlError::TooLarge { what: "series", .. } => {
-            ServiceError::new(ErrorKind::Invalid, PROMQL_SERIES, message)
-        }
-        _ if error.is_static_error() => invalid_request(message),
-        _ => evaluation_error(message),
-    }
+    let reason = match error {
+        clew_promql::PromqlError::TooLarge { what: "series", .. } => PROMQL_SERIES,
+        clew_promql::PromqlError::TooLarge { what: "values", .. } => PROMQL_VALUES,
+        _ if error.is_static_error() => return invalid_request(error.to_string()),
+        _ => PROMQL_EVALUATION,
+    };
+    ServiceError::new(ErrorKind::Invalid, reason, error.to_string())
 }
 
 /// Whether a PromQL query was well-formed, but could not be evaluated. Prometheus reports this with
 /// another status than a syntax error.
 pub fn is_evaluation_error(error: &ServiceError) -> bool {
-    [PROMQL_EVALUATION, PROMQL_SERIES].contains(&error.reason.as_str())
+    [PROMQL_EVALUATION, PROMQL_SERIES, PROMQL_VALUES].contains(&error.reason.as_str())
 }

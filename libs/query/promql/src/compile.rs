@@ -50,13 +50,34 @@ impl PromqlPlan {
     pub fn with_schema(
         query: &str,
         grid: EvalGrid,
+        schema: MetricSchema,
+    ) -> Result<PromqlPlan, PromqlError> {
+        PromqlPlan::slice(query, grid, grid, schema)
+    }
+
+    /// The same for a `grid` with some of the times of the `whole` query.
+    ///
+    /// # Errors
+    /// [`PromqlError`] if the query is invalid or not supported.
+    pub fn slice(
+        query: &str,
+        whole: EvalGrid,
+        grid: EvalGrid,
         mut schema: MetricSchema,
     ) -> Result<PromqlPlan, PromqlError> {
         let expr = strip_parentheses(guard::parse(query)?);
+        let is_vector = expr.value_type() == ValueType::Vector;
         let (selections, regexes) = (Vec::new(), RegexCompiler::default());
         let named_labels = HashSet::new();
-        let mut compiler =
-            PromqlCompiler { grid, regexes, named_labels, selections, depth: 0, nodes: 0 };
+        let mut compiler = PromqlCompiler {
+            grid: whole,
+            regexes,
+            named_labels,
+            selections,
+            depth: 0,
+            nodes: 0,
+            ranks: false,
+        };
         let root = match (expr.value_type(), expr) {
             (ValueType::Matrix | ValueType::String, _) if !grid.is_instant() => {
                 let message = "a range query must return a number or an instant vector: use a \
@@ -72,7 +93,8 @@ impl PromqlPlan {
         };
         let bytes = 2 * (query.len() + compiler.nodes * NODE_BYTES) + compiler.regexes.bytes();
         schema.add_default_dimensions(|label| compiler.named_labels.contains(label));
-        Ok(PromqlPlan { grid, root, selections: compiler.selections, schema, bytes })
+        let (selections, is_ranked_vector) = (compiler.selections, is_vector && compiler.ranks);
+        Ok(PromqlPlan { grid, root, selections, schema, bytes, is_ranked_vector })
     }
 }
 
@@ -85,6 +107,7 @@ pub(crate) struct PromqlCompiler {
     selections: Vec<SeriesSelection>,
     depth: usize,
     nodes: usize,
+    ranks: bool,
 }
 
 impl PromqlCompiler {
@@ -263,6 +286,7 @@ impl PromqlCompiler {
                 return Ok(PlanNode::Aggregate { reduce, parameter, input, grouping });
             }
         };
+        self.ranks = true;
         Ok(PlanNode::Ranked { ranking, parameter, input, grouping })
     }
 

@@ -46,6 +46,13 @@ impl EvalGrid {
         EvalGrid::range(self.start, end.min(self.last()), self.step).unwrap_or(moved)
     }
 
+    /// Up to `count` of the times, from the one at position `first` on.
+    #[must_use]
+    pub fn slice(self, first: usize, count: usize) -> EvalGrid {
+        let start = EvalGrid { count: first + 1, ..self }.last();
+        EvalGrid { start, count: count.min(self.count.saturating_sub(first)), ..self }
+    }
+
     pub const fn count(&self) -> usize {
         self.count
     }

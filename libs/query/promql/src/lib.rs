@@ -44,6 +44,7 @@ mod row;
 mod schema;
 mod selector;
 mod series_set;
+mod slices;
 mod sort;
 mod timeline;
 
@@ -65,3 +66,4 @@ pub use self::rollup_selection::halve_selection;
 pub use self::row::{PromqlValue, SeriesRow, format_value};
 pub use self::schema::{CODES, DimensionLabel, KINDS, MetricSchema, connection_name};
 pub use self::selector::{LabelMatcher, SeriesSelector};
+pub use self::slices::join_slices;

@@ -25,6 +25,8 @@ pub struct PromqlPlan {
     pub(crate) schema: MetricSchema,
     /// Approximate size in memory.
     pub(crate) bytes: usize,
+    /// Whether the result is series, and some operator keeps only a few of its input.
+    pub(crate) is_ranked_vector: bool,
 }
 
 /// The outermost expression. Only here can there be a range or a string without a function.

@@ -6,8 +6,9 @@ use clew_querier::{QuerierConfig, QueryConfig};
 use http::{Request, StatusCode, header};
 use serde_json::{Value, json};
 
-use crate::cluster::{NOW, TestCluster, query_string};
+use crate::cluster::{NOW, Parameters, TestCluster, TestResponse, query_string};
 use crate::spans::{SpanDraft, child, root};
+use crate::traffic::{END, START, Traffic};
 
 const API: &str = "/prometheus/api/v1";
 
@@ -156,4 +157,42 @@ async fn tenants_are_isolated() {
     assert_eq!(other["data"]["result"], json!([]));
     let own = cluster.get_with(&path, &[("x-scope-orgid", "a|b")]).await.json();
     assert_eq!(own["data"]["result"][0]["value"][1], "120");
+}
+
+/// Forty operations, each of which is the busiest in another minute.
+async fn ranked(samples_max: usize, query: &str) -> TestResponse {
+    let limits = QueryConfig { samples_max, ..QueryConfig::default() };
+    let traffic = Traffic::with(QuerierConfig { query: limits, ..QuerierConfig::default() });
+    for minute in 10..50 {
+        let name = format!("GET /{minute}");
+        traffic.add_many(3, || traffic.root("shop", minute).name(&name));
+        traffic.add(traffic.root("shop", minute + 1).name(&name));
+    }
+    let range: Parameters<'_> =
+        &[("query", &query), ("start", &START), ("end", &END), ("step", &60)];
+    traffic.try_get(&format!("{API}/query_range"), range).await
+}
+
+#[tokio::test]
+async fn a_ranking_with_too_many_values_gives_the_same_series_in_slices() {
+    let rates = "sum by (span_name) (rate(traces_spanmetrics_calls_total[1m]))";
+    let (few, many) = (2_600, 1_000_000);
+    ranked(few, rates).await.assert_refused_values();
+    for query in [format!("topk(1, {rates})"), format!("topk(1, {rates}) * (end() - start())")] {
+        let whole = ranked(many, &query).await.complete_json();
+        assert_eq!(whole["data"]["result"].as_array().unwrap().len(), 40, "{query}");
+        assert_eq!(ranked(few, &query).await.complete_json(), whole, "{query}");
+        // The result alone has too many.
+        ranked(few / 2, &query).await.assert_refused_values();
+    }
+    // Raw counters begin with the range, so slices would have other values.
+    ranked(few, "topk(1, traces_spanmetrics_calls_total)").await.assert_refused_values();
+}
+
+impl TestResponse {
+    #[track_caller]
+    fn assert_refused_values(&self) {
+        assert_eq!(self.status, StatusCode::UNPROCESSABLE_ENTITY, "{}", self.text());
+        assert!(self.text().contains(" values: "), "{}", self.text());
+    }
 }

@@ -1,11 +1,12 @@
 //! Runs the steps of a PromQL query on the compute threads, within the memory budget for reads.
 
+use clew_model::ErrorKind;
 use clew_promql::{PromqlError, QueryBudget};
 use clew_runtime::ServiceError;
 use clew_runtime::memory_budget::{self, MemoryRefusal, MemoryReservation};
 
 use crate::coordinator::QueryCoordinator;
-use crate::error::{evaluation_error, promql_error};
+use crate::error::{PROMQL_VALUES, promql_error};
 
 /// A reservation grows by a quarter more than is needed, and at least by this much, so that a step
 /// is rarely repeated.
@@ -76,7 +77,7 @@ pub async fn reserve(
                 "the query needs more than {limit} of memory: select fewer series, a longer step or \
                  a shorter range"
             );
-            evaluation_error(message)
+            ServiceError::new(ErrorKind::Invalid, PROMQL_VALUES, message)
         }
         refused => refused.into(),
     })

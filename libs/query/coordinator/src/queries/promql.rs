@@ -1,26 +1,33 @@
 //! Evaluates PromQL over rollups and the series of SLOs.
 
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
 use async_trait::async_trait;
 use clew_engine::RollupPlan;
 use clew_model::TenantId;
 use clew_promql::{
-    EvalGrid, MetricSchema, PromqlLimits, PromqlPlan, PromqlValue, QueryBudget, SeriesLoader,
-    SloObjective,
+    EvalGrid, MetricSchema, PromqlLimits, PromqlPlan, PromqlValue, QueryBudget, RollupRead,
+    SeriesLoader, SloObjective, join_slices,
 };
 use clew_rollup::{FamilySet, RollupSelection, SeriesFamily};
 use clew_runtime::ServiceError;
-use clew_runtime::memory_budget::MemoryReservation;
+use clew_runtime::memory_budget::{MemoryReservation, is_too_large};
 use futures::future::BoxFuture;
 
 use super::budgeted::BudgetedState;
 use crate::config::{CoordinatorConfig, QueryConfig};
 use crate::coordinator::QueryCoordinator;
-use crate::error::promql_error;
+use crate::error::{PROMQL_VALUES, promql_error};
 use crate::freshness::ReadFreshness;
 use crate::partial::missing::MissingSources;
 
 /// A query that ends at most this long ago is treated as a query for the current time.
 const PRESENT_MILLIS: i64 = 1_000;
+
+/// A slice of a query that does not fit is divided by this, unless the query has that many slices already.
+const SLICE_DIVISOR: usize = 3;
+const SLICES_MAX: usize = 64;
 
 /// Gives PromQL queries the series of SLOs.
 #[async_trait]
@@ -77,41 +84,19 @@ impl QueryCoordinator {
             None if (now - PRESENT_MILLIS..now).contains(&grid.last()) => (grid.last(), grid),
             None => (now, grid),
         };
-        let objectives = slos.objectives(tenants).await;
-        let plan = self.compile_promql(query, grid).await?;
-        let start = move |(): &mut (), budget: &mut QueryBudget| {
-            let loader = SeriesLoader::new(&plan, &objectives, now, limits, budget)?;
-            Ok((loader.required_reads(), loader))
-        };
-        let (budgeted, (reads, mut loader)) = BudgetedState::new(()).run(self, start).await?;
-        check(&reads.iter().map(|read| read.selection.clone()).collect::<Vec<_>>())?;
-        if let Some((consumers, time)) = loader.required_queue_waits() {
-            loader.set_queue_waits(
-                Box::pin(self.sample_queue_waits(tenants, &consumers, time)).await?,
-            );
-        }
-        let mut missing = MissingSources::default();
-        let mut loader =
-            budgeted.with_state(slos.add_records(tenants, loader, &mut missing).await?);
-        for read in reads {
-            let mut pending = vec![read.selection.clone()];
-            while let Some((selection, part)) = self.next_rollups(tenants, &mut pending).await? {
-                missing.merge(part.missing);
-                let (read, rollups) = (read.with_selection(selection), part.value);
-                let add = move |loader: &mut SeriesLoader, budget: &mut QueryBudget| {
-                    // The closure owns the reservation of the rollup, too.
-                    let rollups = &rollups;
-                    loader.add(&rollups.rollup, &read, budget)
-                };
-                (loader, ()) = loader.run(self, add).await?;
+        let objectives = slos.objectives(tenants).await.into();
+        let evaluation =
+            PromqlEvaluation { coordinator: self, slos, tenants, objectives, now, limits };
+        let plan = self.compile_promql(query.clone(), grid).await?;
+        let can_be_sliced = plan.can_be_sliced();
+        let loader = evaluation.start(plan).await?;
+        check(&Vec::from_iter(loader.1.iter().map(|read| read.selection.clone())))?;
+        Ok(match evaluation.finish(loader).await {
+            Err(error) if can_be_sliced && has_too_many_values(&error) => {
+                Box::pin(evaluation.in_slices(query.into(), grid, error)).await?
             }
-        }
-        let (loader, value) = loader.run(self, |loader, budget| loader.finish(budget)).await?;
-        let (loader, mut reservation) = loader.into_parts();
-        let warnings = loader.warnings();
-        drop(loader);
-        reservation.shrink(value.bytes() as u64);
-        Ok(PromqlResult { value, missing, warnings, reservation })
+            result => result?,
+        })
     }
 
     /// Decides whether the reads of this request use head sums, and returns their age in milliseconds.
@@ -159,5 +144,114 @@ impl QueryCoordinator {
     /// Milliseconds since 1970.
     pub fn now_millis(&self) -> i64 {
         i64::try_from(self.context.clock.now_unix().0 / 1_000_000).unwrap_or(i64::MAX)
+    }
+}
+
+fn has_too_many_values(error: &ServiceError) -> bool {
+    error.reason == PROMQL_VALUES || is_too_large(error)
+}
+
+/// A query that has read nothing yet, and the rollups that it needs.
+type StartedQuery = (BudgetedState<SeriesLoader>, Vec<RollupRead>);
+
+/// What all slices of a query have in common.
+struct PromqlEvaluation<'a> {
+    coordinator: &'a QueryCoordinator,
+    slos: &'a dyn SloProvider,
+    tenants: &'a [TenantId],
+    objectives: Arc<[SloObjective]>,
+    /// Milliseconds since 1970.
+    now: i64,
+    limits: PromqlLimits,
+}
+
+impl PromqlEvaluation<'_> {
+    async fn start(&self, plan: PromqlPlan) -> Result<StartedQuery, ServiceError> {
+        let (objectives, now, limits) = (Arc::clone(&self.objectives), self.now, self.limits);
+        let start = move |(): &mut (), budget: &mut QueryBudget| {
+            let loader = SeriesLoader::new(&plan, &objectives, now, limits, budget)?;
+            Ok((loader.required_reads(), loader))
+        };
+        let (budgeted, (reads, loader)) =
+            BudgetedState::new(()).run(self.coordinator, start).await?;
+        Ok((budgeted.with_state(loader), reads))
+    }
+
+    async fn finish(
+        &self,
+        (mut loader, reads): StartedQuery,
+    ) -> Result<PromqlResult, ServiceError> {
+        let PromqlEvaluation { coordinator, slos, tenants, .. } = *self;
+        if let Some((consumers, time)) = loader.state.required_queue_waits() {
+            let waits = coordinator.sample_queue_waits(tenants, &consumers, time).await?;
+            loader.state.set_queue_waits(waits);
+        }
+        let mut missing = MissingSources::default();
+        loader.state = slos.add_records(tenants, loader.state, &mut missing).await?;
+        for read in reads {
+            let mut pending = vec![read.selection.clone()];
+            while let Some((selection, part)) =
+                coordinator.next_rollups(tenants, &mut pending).await?
+            {
+                missing.merge(part.missing);
+                let (read, rollups) = (read.with_selection(selection), part.value);
+                let add = move |loader: &mut SeriesLoader, budget: &mut QueryBudget| {
+                    // The closure owns the reservation of the rollup, too.
+                    let rollups = &rollups;
+                    loader.add(&rollups.rollup, &read, budget)
+                };
+                (loader, ()) = loader.run(coordinator, add).await?;
+            }
+        }
+        let (loader, value) =
+            loader.run(coordinator, |loader, budget| loader.finish(budget)).await?;
+        let (loader, mut reservation) = loader.into_parts();
+        let warnings = loader.warnings();
+        drop(loader);
+        reservation.shrink(value.bytes() as u64);
+        Ok(PromqlResult { value, missing, warnings, reservation })
+    }
+
+    /// Evaluates a query that was `refused` as a whole. A slice that does not fit makes the rest shorter, too.
+    async fn in_slices(
+        &self,
+        query: Arc<str>,
+        whole: EvalGrid,
+        refused: ServiceError,
+    ) -> Result<PromqlResult, ServiceError> {
+        let (coordinator, times) = (self.coordinator, whole.count());
+        let (mut first, mut length, mut refused) = (0, times, Some(refused));
+        let (mut slices, mut reservations) = (Vec::new(), Vec::new());
+        let (mut missing, mut warnings) = (MissingSources::default(), BTreeSet::new());
+        while first < times {
+            if let Some(error) = refused.take() {
+                if length <= times.div_ceil(SLICES_MAX) {
+                    return Err(error);
+                }
+                length = length.div_ceil(SLICE_DIVISOR);
+            }
+            let (query, schema) = (Arc::clone(&query), coordinator.metric_schema());
+            let compile =
+                move || PromqlPlan::slice(&query, whole, whole.slice(first, length), schema);
+            let plan = coordinator.compute(compile).await?.map_err(promql_error)?;
+            match self.finish(self.start(plan).await?).await {
+                Err(error) if has_too_many_values(&error) => refused = Some(error),
+                result => {
+                    let result = result?;
+                    slices.push((first, result.value));
+                    reservations.push(result.reservation);
+                    missing.merge(result.missing);
+                    warnings.extend(result.warnings);
+                    first += length;
+                }
+            }
+        }
+        let values_max = self.limits.values_max;
+        let join = move |slices: &mut Vec<_>, budget: &mut QueryBudget| {
+            join_slices(slices, times, values_max, budget)
+        };
+        let (joined, value) = BudgetedState::new(slices).run(coordinator, join).await?;
+        let (_, reservation) = joined.into_parts();
+        Ok(PromqlResult { value, missing, warnings: Vec::from_iter(warnings), reservation })
     }
 }
