@@ -1,7 +1,7 @@
 """Requests whose rollups do not fit into memory read them in parts, and give the same response."""
 
 from harness import Start
-from ledger import SECOND, SERVER, request
+from ledger import INTERNAL, SECOND, request
 from service_graph import Sender
 
 SERVICES, MINUTES = 600, 150
@@ -16,7 +16,7 @@ def test_changes_of_many_services_need_little_memory(clew: Start) -> None:
     for minute in range(MINUTES):
         batch, is_late = request([]), minute >= MINUTES - 30
         for number in range(0 if is_late else 5, SERVICES):
-            spans = [sender.span(SERVER, after=(minute * 60 + 1) * SECOND)]
+            spans = [sender.span(INTERNAL, name=name, after=(minute * 60 + 1) * SECOND) for name in ("load", "save")]
             version = "2" if is_late and number < 10 else "1"
             batch.resource_spans.extend(request(spans, f"s{number}", service__version=version).resource_spans)
         assert sender.ledger.send(batch)
@@ -28,5 +28,7 @@ def test_changes_of_many_services_need_little_memory(clew: Start) -> None:
     server.stop()
     server.settings.append("read_memory_max=32MiB")
     server.start()
-    assert server.get("/api/changes", start=end - MINUTES * 30, end=end).json() == whole
+    in_parts = server.get("/api/changes", start=end - MINUTES * 30, end=end)
+    assert in_parts.status == 200, in_parts.body
+    assert in_parts.json() == whole
     assert server.metric('clew_read_memory_refused_total{reason="too_large"}') > 0
