@@ -119,6 +119,8 @@ impl ClientActors {
         if ingesters().any(|node| node.runs(Role::Metastore)) {
             return;
         }
+        // Head sums from before a deletion would be rejected for that, and not for their age.
+        cluster.clock.sleep(DASHBOARD_MAX_AGE).await;
         self.send_spans(TENANT, &self.new_traces(TENANT, TRACES), 0..SPANS_PER_TRACE).await;
         for node in Vec::from_iter(ingesters()) {
             cluster.crash(node).await;
