@@ -51,7 +51,6 @@ impl ShardClients {
             incarnation: view.incarnation.0,
             watermark: view.watermark.index,
             lease: Some(lease),
-            upto: None,
         };
         for _ in 0..BEHIND_MAX {
             match self.request_cut(&request).await? {
