@@ -12,12 +12,12 @@ metastore:
   persistence: {size: 20Gi}
 ingester:
   replicas: 3
-  resources: {requests: {cpu: "3", memory: 4Gi}, limits: {memory: 6Gi}}
+  resources: {requests: {cpu: "2", memory: 4Gi}, limits: {memory: 6Gi}}
   persistence: {size: 50Gi}
   headBytes: 2GiB
 distributor:
   replicas: 3
-  resources: {requests: {cpu: 500m, memory: 1Gi}, limits: {memory: 2Gi}}
+  resources: {requests: {cpu: 550m, memory: 1Gi}, limits: {memory: 2Gi}}
 compactor:
   replicas: 2
   resources: {requests: {cpu: 500m, memory: 2Gi}, limits: {memory: 4Gi}}

@@ -12,12 +12,12 @@ metastore:
   persistence: {size: 10Gi}
 ingester:
   replicas: 3
-  resources: {requests: {cpu: 600m, memory: 2Gi}, limits: {memory: 3Gi}}
+  resources: {requests: {cpu: 400m, memory: 2Gi}, limits: {memory: 3Gi}}
   persistence: {size: 20Gi}
   headBytes: 512MiB
 distributor:
-  replicas: 2
-  resources: {requests: {cpu: 250m, memory: 512Mi}, limits: {memory: 1Gi}}
+  replicas: 3
+  resources: {requests: {cpu: 125m, memory: 512Mi}, limits: {memory: 1Gi}}
 compactor:
   replicas: 1
   resources: {requests: {cpu: 500m, memory: 1Gi}, limits: {memory: 2Gi}}

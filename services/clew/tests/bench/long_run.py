@@ -4,21 +4,19 @@ import argparse
 import contextlib
 import os
 import subprocess
-import tempfile
 import time
-from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
-from cluster import Cluster, wait_until
+from cluster import Cluster
 from cost_chart import draw_timelines
-from harness import Clew, clean_env, free_ports, http
+from harness import Clew
+from minio import run_bucket
 from span_cost import by_label
 from watch_cost import cpu_seconds
 
 # Those of a querier in the chart's preset `medium`.
 MEMORY = ["read_memory_max=1GiB", "querier.cache_bytes=512MiB"]
-CREDENTIAL = "clew-bench"
 FAULT_MINUTES = 8
 
 P99 = "{} | quantile_over_time(duration, .99) by (resource.service.name)"
@@ -37,23 +35,6 @@ class Counters:
     def read(nodes: list[Clew]) -> Counters:
         requests = by_label(nodes, "clew_storage_requests_total")
         return Counters(time.monotonic(), list(map(cpu_seconds, nodes)), requests)
-
-
-@contextlib.contextmanager
-def run_bucket(program: list[str]) -> Iterator[list[str]]:
-    """Yields the settings of a bucket in MinIO."""
-    address = f"127.0.0.1:{free_ports(1)[0]}"
-    env = clean_env({"MINIO_ROOT_USER": CREDENTIAL, "MINIO_ROOT_PASSWORD": CREDENTIAL, "MINIO_UPDATE": "off",
-                     "MINIO_BROWSER": "off"})
-    with tempfile.TemporaryDirectory(prefix="clew-bucket-") as folder:
-        Path(folder, "traces").mkdir()
-        with subprocess.Popen([*program, "server", "--quiet", "--address", address, folder], env=env) as server:
-            try:
-                wait_until(lambda: http("GET", f"http://{address}/minio/health/cluster").status == 200, "MinIO", 600)
-                yield ["bucket.url=s3://traces/clew", f"bucket.endpoint=http://{address}", "bucket.region=us-east-1",
-                       f"bucket.access_key_id={CREDENTIAL}", f"bucket.secret_access_key={CREDENTIAL}"]
-            finally:
-                server.kill()
 
 
 def memory_megabytes(node: Clew) -> float:

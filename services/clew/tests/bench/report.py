@@ -1,8 +1,8 @@
 """Runs benchmarks, and writes the medians of the published ones to docs/reference/performance.json.
 
-The file only ever has the results of one commit on one machine. Once it has all parts, the figures of the manual are
-generated from it. A part only prints its results if it is not published, if it is given options after `--`, or if the
-programs are not those of the profile `release`.
+The file only has results of one machine, and each part names its commit. Once it has all parts, the figures of the
+manual are generated from it. A part only prints its results if it is not published, if it is given options after `--`,
+or if the programs are not those of the profile `release`.
 """
 
 import argparse
@@ -27,6 +27,8 @@ SOURCES = ["*.rs", "*.proto", "Cargo.lock", "*Cargo.toml", "services/web/dist", 
 
 # For programs that pass their environment on to servers, which refuse variables that are not settings.
 PLAIN_ENV = ["env", "-u", "CLEW_BINARY", "-u", "CLEW_LOADTEST"]
+
+MINIO = "--minio=.ci/conda minio:minio-server=2025.01"
 
 Figures = dict[str, Any]
 
@@ -71,6 +73,7 @@ def list_published() -> dict[str, Benchmark]:
         "clickhouse": Benchmark(comparison, summarize=summarize_comparison),
         "shards": Benchmark(script("scale_out.py")),
         "two-hours": Benchmark(script("page_cost.py")),
+        "zones": Benchmark(script("zone_cost.py", MINIO)),
     }
 
 
@@ -79,7 +82,7 @@ def list_unpublished(profile: str) -> dict[str, list[str]]:
     drill_size = {"DRILL_SERVICES": "1000", "DRILL_RATE": "2000", "DRILL_BACKFILL_SECONDS": "360"}
     return {
         "refresh": script("refresh_cost.py"),
-        "long-run": script("long_run.py", "--minio=.ci/conda minio:minio-server=2025.01"),
+        "long-run": script("long_run.py", MINIO),
         "watch": script("watch_cost.py"),
         "alert-rules": script("rule_cost.py"),
         "incident-drill": [
@@ -132,14 +135,14 @@ def describe_machine() -> str:
 
 
 def publish(benchmarks: dict[str, Benchmark], asked: list[str]) -> None:
-    """Runs the parts that are asked for, or else those that the file lacks."""
-    origin = {"commit": source_commit(), "machine": describe_machine()}
+    """Runs the parts that are asked for, or else those that the file lacks for this commit."""
+    commit, machine = source_commit(), describe_machine()
     earlier = json.loads(RESULTS.read_text()) if RESULTS.exists() else {}
-    parts = earlier["parts"] if origin.items() <= earlier.items() else {}
-    for name in asked or [name for name in benchmarks if name not in parts]:
+    parts = earlier["parts"] if earlier.get("machine") == machine else {}
+    for name in asked or [name for name in benchmarks if parts.get(name, {}).get("commit") != commit]:
         print(f"\npart {name}", flush=True)
-        parts[name] = run_benchmark(benchmarks[name])
-        RESULTS.write_text(json.dumps(origin | {"parts": dict(sorted(parts.items()))}, indent=1) + "\n")
+        parts[name] = {"commit": commit} | run_benchmark(benchmarks[name])
+        RESULTS.write_text(json.dumps({"machine": machine, "parts": dict(sorted(parts.items()))}, indent=1) + "\n")
     if missing := [name for name in benchmarks if name not in parts]:
         print(f"The manual is unchanged, because these parts are missing: {' '.join(missing)}")
     else:

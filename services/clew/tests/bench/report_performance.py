@@ -134,7 +134,7 @@ def performance_figures(results: Figures) -> dict[str, str]:
     one, live, hours = parts["one-node"], parts["live"], parts["two-hours"]
     latencies, pages = live["latencies"], hours["pages"]["1 h"]
     return comparison_figures(parts["clickhouse"]) | shard_figures(parts["shards"]) | {
-        "commit": results["commit"],
+        "commit": " and ".join(sorted({part["commit"] for name, part in parts.items() if name != "zones"})),
         "machine": results["machine"],
         "span-cost": span_cost_table(parts),
         "node-rate": number(one["spans per second"]),

@@ -40,17 +40,17 @@ def test_what_is_generated_is_current():
 
 
 @pytest.mark.parametrize("name", VARIANTS)
-def test_kubernetes_knows_every_object(name):
-    objects = render(cases.CASES[name])
+@pytest.mark.parametrize("version", VERSIONS)
+def test_kubernetes_knows_every_object(name, version):
+    objects = render(cases.CASES[name], kubernetes=version)
     checked = 0
     for each in objects:
         if each["kind"] in FOREIGN:
             assert each["metadata"]["name"] and each["spec"]
             continue
-        for version in VERSIONS:
-            assert not problems(each, version), (version, each['kind'], each['metadata']['name'])
-            checked += 1
-    assert checked >= 8 * len(VERSIONS)
+        assert not problems(each, version), (each['kind'], each['metadata']['name'])
+        checked += 1
+    assert checked >= 8
     ids = [(each["kind"], each["metadata"]["name"]) for each in objects]
     assert len(ids) == len(set(ids)), "an object is there twice"
 
@@ -417,7 +417,7 @@ def test_the_internal_port_is_for_nodes_alone():
 
 
 # The metastore looks whether the bucket has a cluster already, and backs its catalog up into it.
-USES_BUCKET = {"metastore", "ingester", "compactor", "querier"}
+USES_BUCKET = {"distributor", "metastore", "ingester", "compactor", "querier"}
 
 
 def test_whoever_uses_the_bucket_may_reach_it():
@@ -433,10 +433,18 @@ def test_whoever_uses_the_bucket_may_reach_it():
             assert egress(objects, role) == {443, port}, endpoint
 
 
+@pytest.mark.parametrize(("kubernetes", "chosen", "expected"), [
+    ("1.30", "", None), ("1.31", "", "PreferClose"), ("1.35", "", "PreferSameZone"), ("1.35", "Any", None)])
+def test_senders_stay_in_their_zone(kubernetes, chosen, expected):
+    values = merged(BUCKET, {"distributor": {"service": {"trafficDistribution": chosen}}})
+    service = named(render(values, kubernetes=kubernetes), "Service", "clew-distributor")
+    assert service["spec"].get("trafficDistribution") == expected
+
+
 def test_own_traces_may_leave():
     values = merged(BUCKET, {"config": {"telemetry": {"otlp_endpoint": "http://collector.obs:4317"}}})
     objects = render(values)
-    for role in (*USES_BUCKET, "distributor"):
+    for role in USES_BUCKET:
         assert 4317 in egress(objects, role), role
     assert 4317 not in egress(objects, "prober")
     peers = [{"namespaceSelector": {"matchLabels": {"name": "obs"}}}]
@@ -450,7 +458,7 @@ def test_every_node_may_fetch_the_keys_of_the_identity_provider():
     provider = {"issuer": "https://id.example", "audience": ["traces"], "keys": "https://id.example:8443/keys"}
     values = {"access": {"existingSecret": {"name": "s"}}, "config": {"access": {"jwt": provider}}}
     objects = render(merged(BUCKET, values))
-    for role in (*USES_BUCKET, "distributor"):
+    for role in USES_BUCKET:
         assert 8443 in egress(objects, role), role
     assert 8443 not in egress(objects, "prober")
     assert yaml.safe_load(settings(objects))["access"] == {"file": "/etc/clew-access/access.yaml", "jwt": provider}
@@ -632,12 +640,15 @@ def test_a_release_may_be_called_like_a_number(release):
 
 @pytest.mark.parametrize(("preset", "rate"), [("small", 20_000), ("medium", 100_000), ("large", 500_000)])
 def test_presets_are_as_the_page_on_sizing_says(preset, rate):
-    """Half of the CPU is free even on an older processor, shards suit the rate, and memory is three times the heads."""
+    """Half of the CPU is free at the measured cost, shards suit the rate, and memory is three times the heads."""
     made = yaml.safe_load((CHART / "presets" / f"{preset}.yaml").read_text())
-    for role, seconds_per_span in {"distributor": 5e-6, "ingester": 47e-6, "querier": 12e-6}.items():
+    zones = json.loads((ROOT / "docs/reference/performance.json").read_text())["parts"]["zones"]
+    for role in ("distributor", "ingester", "querier"):
+        seconds_per_span = max(zones[way][f"{role}s: CPU s per million spans"] for way in ("log", "auto")) / 1e6
         cpu = made[role]["resources"]["requests"]["cpu"]
         cores = made[role]["replicas"] * (int(cpu[:-1]) / 1000 if cpu.endswith("m") else int(cpu))
-        assert rate * seconds_per_span <= 0.55 * cores, role
+        assert rate * seconds_per_span <= 0.5 * cores, role
+    assert made["distributor"]["replicas"] >= 3, "each zone needs a distributor"
     ingesters = made["ingester"]["replicas"]
     assert max(ingesters, rate / 10_500) <= made["shards"] <= 4 * ingesters
     units = {"Gi": 1024, "GiB": 1024, "Mi": 1, "MiB": 1}
@@ -662,8 +673,8 @@ def test_compactors_of_a_preset_can_index_all_spans_and_merge_most(mode, preset,
     objects = render(cases.CASES[f"{mode}-{preset}"])
     compactor = {"jobs_max": 1, "cpu_share": 0.5, **yaml.safe_load(settings(objects)).get("compactor", {})}
     pods = 1 if mode == "single" else named(objects, "Deployment", "clew-compactor")["spec"]["replicas"]
-    # CPU seconds per million spans, on an older processor.
-    assert pods * compactor["jobs_max"] * compactor["cpu_share"] >= (indexed * 2.7 + merged * 25) / 1e6
+    # The formula and the CPU seconds per million spans of docs/operations/sizing.md.
+    assert pods * compactor["jobs_max"] * compactor["cpu_share"] * 0.8 >= (indexed * 0.57 + merged * 7.6) / 1e6
 
 
 def test_scaling_in_moves_data_first():

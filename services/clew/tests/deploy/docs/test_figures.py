@@ -46,14 +46,14 @@ def test_the_figures_are_current():
 def test_a_new_result_reaches_every_page(checkout):
     def change(parts):
         parts["one-node"]["spans per second"] = 987_654
-        parts["shards"]["8"]["ingesters: CPU s per million spans"] = 300
+        parts["zones"]["log"]["ingesters: CPU s per million spans"] = 300
 
     change_results(checkout, change)
     assert "README.md, performance.md, sizing.md" in generate(checkout, "--check").stderr
     assert generate(checkout).returncode == 0
     assert ">990,000<" in (checkout / "README.md").read_text()
     assert "| 990,000 |" in (checkout / PERFORMANCE).read_text()
-    assert re.search(r"^\| small \| 20,000 \|[^|]*\| 6 of 1.8 \|", (checkout / SIZING).read_text(), re.MULTILINE)
+    assert re.search(r"^\| small \| 20,000 \|[^|]*\| 6 of 1.2 \|", (checkout / SIZING).read_text(), re.MULTILINE)
 
 
 def test_every_query_that_clew_loses_is_shown(checkout):
