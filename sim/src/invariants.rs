@@ -10,7 +10,6 @@ use clew_wiring::Role;
 
 use crate::cluster::SimCluster;
 use crate::network::HostName;
-use crate::payloads::check_needed_payloads;
 
 /// Commands within [`WINDOW`]: several times what a cluster of this size needs on its worst days.
 const COMMANDS_MAX: u64 = 600;
@@ -247,4 +246,29 @@ fn check_read_objects(cluster: &SimCluster) -> CheckResult {
         Some((name, key)) => Err(format!("{name} reads {key}, which was deleted")),
         None => Ok(()),
     }
+}
+
+/// Y1. A replica that lags behind may know of entries that are flushed by now.
+fn check_needed_payloads(state: &CatalogState, cluster: &SimCluster) -> Result<(), String> {
+    // Members that are down may have a higher revision than the running ones.
+    if cluster.members().len() < cluster.nodes_with_role(Role::Metastore).count() {
+        return Ok(());
+    }
+    for node in cluster.nodes_with_role(Role::Ingester) {
+        let Some(server) = cluster.running(node).and_then(|running| running.server()) else {
+            continue;
+        };
+        for (shard, log) in state.shard_logs() {
+            let known = server.ingester().into_iter().flat_map(|it| it.known_payloads(shard));
+            let mut needed = known.filter(|(_, index)| *index > log.watermark.index);
+            if let Some((key, index)) =
+                needed.find(|(key, _)| cluster.env.store.object_size(&key.to_string()).is_none())
+            {
+                return Err(format!(
+                    "entry {index} of shard {shard} is not flushed, but {key} is gone"
+                ));
+            }
+        }
+    }
+    Ok(())
 }

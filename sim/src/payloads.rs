@@ -22,7 +22,6 @@ use crate::actors::ClientActors;
 use crate::cluster::SimCluster;
 use crate::http_client::tenant_name;
 use crate::ledger::{DeletionState, SPANS_PER_TRACE, TraceIndex};
-use crate::run::SimOptions;
 use crate::time::retry;
 
 const TENANT: usize = 72;
@@ -34,42 +33,6 @@ const PAUSE: Duration = Duration::from_secs(1);
 
 /// Enough for the delay of a deletion, and the grace period.
 const ATTEMPTS: usize = 240;
-
-/// Whether distributors use the bucket whenever it works. Runs have far too few spans for `auto`.
-pub(crate) fn has_payloads(options: &SimOptions) -> bool {
-    match &options.injected_bug {
-        Some(name) => name.contains("payload"),
-        None => options.seed % 3 == 1,
-    }
-}
-
-/// Y1. A replica that lags behind may know of entries that are flushed by now.
-pub(crate) fn check_needed_payloads(
-    state: &CatalogState,
-    cluster: &SimCluster,
-) -> Result<(), String> {
-    // Members that are down may have a higher revision than the running ones.
-    if cluster.members().len() < cluster.nodes_with_role(Role::Metastore).count() {
-        return Ok(());
-    }
-    for node in cluster.nodes_with_role(Role::Ingester) {
-        let Some(server) = cluster.running(node).and_then(|running| running.server()) else {
-            continue;
-        };
-        for (shard, log) in state.shard_logs() {
-            let known = server.ingester().into_iter().flat_map(|it| it.known_payloads(shard));
-            let mut needed = known.filter(|(_, index)| *index > log.watermark.index);
-            if let Some((key, index)) =
-                needed.find(|(key, _)| cluster.env.store.object_size(&key.to_string()).is_none())
-            {
-                return Err(format!(
-                    "entry {index} of shard {shard} is not flushed, but {key} is gone"
-                ));
-            }
-        }
-    }
-    Ok(())
-}
 
 pub(crate) struct PayloadScenario<'a> {
     pub(crate) cluster: &'a SimCluster,

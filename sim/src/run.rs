@@ -30,7 +30,7 @@ use crate::ledger::{SAMPLED_TENANT, SPANS_PER_TRACE, SimLedger};
 use crate::log_records::{self, LogLedger, has_logs};
 use crate::network::{HostName, SimNetwork};
 use crate::node::{NodeEnvironment, SimNode};
-use crate::payloads::{PayloadScenario, has_payloads};
+use crate::payloads::PayloadScenario;
 use crate::pins::{PinLedger, has_pins};
 use crate::quiet_period::QuietPeriod;
 use crate::restore::{RestoreScenario, has_restore};
@@ -549,5 +549,13 @@ impl Simulation {
              counts {counts_complete}/{counts_partial}/{counts_failed} \
              (complete/partial/failed); {deleted} traces deleted, {sampled} found sampled away; catalog {catalog:?}"
         )
+    }
+}
+
+/// Whether distributors use the bucket whenever it works. Runs have far too few spans for `auto`.
+fn has_payloads(options: &SimOptions) -> bool {
+    match &options.injected_bug {
+        Some(name) => name.contains("payload"),
+        None => options.seed % 3 == 1,
     }
 }

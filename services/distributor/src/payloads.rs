@@ -6,18 +6,17 @@
 mod backlog;
 mod cost;
 mod outage;
+mod queue;
 mod upload;
 
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
-use self::backlog::BacklogDetector;
-use self::cost::CostEstimator;
-use self::outage::{BucketState, CircuitBreaker};
+use self::outage::BucketState;
+pub(crate) use self::queue::PayloadQueue;
 use crate::combine::GROUP_BYTES_MAX;
 use crate::config::PayloadMode;
 use crate::context::IngestContext;
@@ -32,22 +31,6 @@ const STEP_DIVISOR: u32 = 10;
 
 /// A client that waits for fewer steps could give up before a batch has fallen back to the log.
 const CLIENT_STEPS_MIN: u32 = 4;
-
-/// The requests that wait for the next payload, and what decides whether others join them.
-#[derive(Default)]
-pub(crate) struct PayloadQueue(Mutex<PayloadQueueState>);
-
-#[derive(Default)]
-struct PayloadQueueState {
-    requests: Vec<PendingRequest>,
-    raw_bytes: usize,
-    /// Dropping it sends the requests at once.
-    timer: Option<oneshot::Sender<()>>,
-    due_at: Duration,
-    cost: CostEstimator,
-    breaker: CircuitBreaker,
-    backlogs: BacklogDetector,
-}
 
 /// Counts a request as in flight through the bucket, until it is dropped.
 pub(crate) struct PayloadRequest<'a> {

@@ -19,7 +19,7 @@ use tokio::sync::{Notify, oneshot};
 use crate::IngesterError;
 use crate::apply_lag::ApplyLag;
 use crate::payloads::ReferencedBatch;
-use crate::shard::Shard;
+use crate::shard::{CONSUME_BYTES_MAX, Shard};
 use crate::type_epoch::{NO_EPOCH, TypeEpoch};
 
 /// The maximum decompressed size of an entry, unless a single batch is larger, because the head
@@ -244,7 +244,7 @@ async fn propose(
     };
     let has_references = !referenced.is_empty();
     let bytes = entry.len() + referenced.iter().map(|batch| batch.bytes.len()).sum::<usize>();
-    shard.payloads.proposed.lock().extend(referenced);
+    shard.payloads.proposed.lock().extend(referenced, CONSUME_BYTES_MAX);
     metrics.entry_bytes.inc_by(entry.len() as u64);
     crash_point("append::before_log");
     let (started, append) =

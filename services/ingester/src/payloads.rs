@@ -6,6 +6,7 @@
 //! [fence] tells a compactor which payloads it may delete.
 
 mod fence;
+mod proposed;
 mod read;
 mod resolve;
 
@@ -16,9 +17,9 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use self::fence::{NeededPayloads, PayloadFence};
+use self::proposed::ProposedBatches;
 pub use self::read::PayloadError;
 pub(crate) use self::read::read_batches;
-use self::resolve::ProposedBatches;
 
 /// A batch as it is stored in a payload.
 #[derive(Debug, Clone)]

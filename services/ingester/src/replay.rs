@@ -3,6 +3,8 @@
 //! The flush lists their traces in the log once its object is registered, so a list is always true.
 //! If the leader fails just before that, the spans are replayed, and treated like a sender's retry.
 
+mod lists;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
@@ -12,9 +14,7 @@ use clew_model::{TraceId, inject_bug};
 use clew_proto::shard::v1::{FlushedTraces, LogEntry};
 use prost::Message as _;
 
-use crate::IngesterError;
 use crate::head::HeadSegment;
-use crate::shard::{CONSUME_BYTES_MAX, Shard};
 
 /// The most traces in one list, which then fits into the smallest `entry_bytes_max`.
 const LIST_TRACES_MAX: usize = 4_000;
@@ -66,35 +66,4 @@ pub(crate) fn flushed_trace_entries(segment: &HeadSegment, bytes_max: usize) -> 
         }
     }
     entries.into_iter().map(Bytes::from).collect()
-}
-
-impl Shard {
-    /// Must only be called once the object of the segment is registered.
-    pub(crate) async fn log_flushed_traces(
-        &self,
-        segment: &HeadSegment,
-    ) -> Result<(), IngesterError> {
-        for entry in flushed_trace_entries(segment, self.config.entry_bytes_max.as_usize()) {
-            self.group.append(entry, self.config.append_timeout.0).await?;
-        }
-        Ok(())
-    }
-
-    /// Collects the lists in the entries (from, end]. They follow the spans that they concern, so
-    /// this comes before the replay.
-    pub(crate) async fn read_replay_filter(
-        &self,
-        mut from: u64,
-        end: u64,
-    ) -> Result<ReplayFilter, IngesterError> {
-        let mut filter = ReplayFilter::default();
-        self.group.wait_applied(end).await?;
-        while from < end {
-            for entry in self.group.read_committed(from, CONSUME_BYTES_MAX).await? {
-                from = entry.log_id.index;
-                filter.add_entry(entry.data.unwrap_or_default());
-            }
-        }
-        Ok(filter)
-    }
 }

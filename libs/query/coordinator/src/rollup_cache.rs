@@ -7,6 +7,7 @@
 mod checkpoints;
 mod encode;
 mod merged;
+mod object;
 mod plan;
 mod reader;
 mod store;

@@ -1,6 +1,5 @@
 //! Puts the batches that log entries refer to into these entries, so that the head reads one kind.
 
-use std::collections::VecDeque;
 use std::pin::pin;
 use std::time::Duration;
 
@@ -11,7 +10,7 @@ use clew_raft::CommittedEntry;
 use clew_runtime::Backoff;
 use prost::Message as _;
 
-use super::{PayloadError, PayloadWait, ReferencedBatch, read_batches};
+use super::{PayloadError, PayloadWait, read_batches};
 use crate::shard::{CONSUME_BYTES_MAX, Shard};
 
 /// Entries with about this many references are resolved at once. A healthy bucket serves them well
@@ -30,30 +29,6 @@ struct EntryReferences {
     references: Vec<PayloadReference>,
     #[prost(uint64, tag = "6")]
     checked_term: u64,
-}
-
-/// The batches whose references this leader has proposed, in that order, until its head has them.
-#[derive(Debug, Default)]
-pub(crate) struct ProposedBatches {
-    batches: VecDeque<ReferencedBatch>,
-    bytes: usize,
-}
-
-impl ProposedBatches {
-    /// Keeps nothing while the head is far behind, which then reads the batches from the bucket.
-    pub(crate) fn extend(&mut self, batches: Vec<ReferencedBatch>) {
-        if self.bytes < CONSUME_BYTES_MAX {
-            self.bytes += batches.iter().map(|batch| batch.bytes.len()).sum::<usize>();
-            self.batches.extend(batches);
-        }
-    }
-
-    /// Also drops the earlier batches, whose entries were not committed.
-    fn take(&mut self, reference: &PayloadReference) -> Option<Bytes> {
-        let at = self.batches.iter().position(|batch| batch.reference == *reference)?;
-        let taken = self.batches.drain(..=at).inspect(|batch| self.bytes -= batch.bytes.len());
-        taken.last().map(|batch| batch.bytes)
-    }
 }
 
 /// Ignores damage, which the head reports when it reads the same entry.

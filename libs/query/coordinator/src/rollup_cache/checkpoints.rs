@@ -12,6 +12,7 @@ pub(super) mod head_sums;
 mod head_sums_writer;
 pub(super) mod keys;
 pub(super) mod manifest;
+mod manifest_id;
 pub(super) mod runs;
 mod tenant;
 mod update;

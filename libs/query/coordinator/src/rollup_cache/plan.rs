@@ -7,13 +7,20 @@ use clew_engine::RollupPlan;
 use clew_model::TenantId;
 use clew_proto::query::v1::HeadSums;
 use clew_proto::query::v1::rollup_checkpoint::Run;
-use clew_rollup::{Minute, RollupSelection};
+use clew_rollup::{Minute, RollupSelection, ServiceSet};
 
 use super::checkpoints::keys::run_rollups;
-use super::checkpoints::runs::{HEAD_SUMS_LEVEL, run_services};
 use super::merged::period::{RollupPeriod, time_range};
-use super::store::StoredRollup;
+use super::object::StoredRollup;
 use crate::request::decode_range;
+
+/// The level of the runs that head sums have besides those of a checkpoint. They last for minutes at most.
+pub(super) const HEAD_SUMS_LEVEL: u32 = u32::MAX - 1;
+
+/// The services of a partition of a run.
+pub(super) fn run_services(run: &Run) -> ServiceSet {
+    ServiceSet::partition(run.partition, run.partitions)
+}
 
 /// An immutable rollup in the bucket, as a part of a sum.
 #[derive(Debug, Clone, PartialEq)]

@@ -8,8 +8,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use clew_bucket::{Bucket, BucketError};
 use clew_catalog::ObjectKey;
+use clew_model::ErrorKind;
 use clew_model::hash::hash;
-use clew_model::{ErrorKind, TenantId};
 use clew_proto::query::v1::RollupCheckpoint;
 use clew_rollup::{DIRECTORY_READ_BYTES, RollupDecodeError, RollupDirectory, verify_chunks};
 use clew_runtime::{Clock, ServiceError};
@@ -19,6 +19,7 @@ use prost::Message;
 
 use super::checkpoints::head_sums::HeadSumsDirectory;
 use super::merged::fingerprint::FingerprintCache;
+use super::object::{ObjectListing, StoredRollup};
 use super::subtotals::SubtotalCache;
 use crate::cache::{CacheBudget, CacheKind, MemoryCache};
 
@@ -31,18 +32,6 @@ const STALE_LISTING_AGE_MAX: Duration = Duration::from_secs(3_600);
 /// The reason of errors about damaged objects.
 const DAMAGED: &str = "merged_rollup_damaged";
 
-pub(crate) fn tenant_hash(tenant: &TenantId) -> u64 {
-    hash(0, tenant.as_str().as_bytes())
-}
-
-/// Where a rollup is stored. The bytes are part of the keys of caches, because a deleted object may be
-/// written again with another layout.
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub(crate) struct StoredRollup {
-    pub(crate) object: Arc<str>,
-    pub(crate) bytes: Range<u64>,
-}
-
 impl StoredRollup {
     fn time_to_idle(&self) -> Duration {
         if self.object.starts_with(ObjectKey::ROLLUP_CHECKPOINTS_PREFIX) {
@@ -52,9 +41,6 @@ impl StoredRollup {
         }
     }
 }
-
-/// The keys of some objects, with their sizes.
-pub(super) type ObjectListing = BTreeMap<String, u64>;
 
 pub(crate) struct RollupStore {
     pub(crate) head_sums: HeadSumsDirectory,

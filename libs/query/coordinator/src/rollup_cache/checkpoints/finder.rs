@@ -5,14 +5,15 @@ use std::time::Duration;
 use clew_engine::{PartialRollup, RollupPlan, SplitSet, decode_ids};
 use clew_model::{TimeRange, UnixNanos};
 
-use super::keys::{ManifestId, manifests_prefix};
+use super::keys::manifests_prefix;
 use super::manifest::MatchedCheckpoint;
+use super::manifest_id::ManifestId;
 use crate::error::ReadResult;
 use crate::fanout::leaf_query::{FetchDetail, FetchLeafQuery};
 use crate::fanout::scope::QueryScope;
 use crate::partial::missing::MissingSources;
 use crate::rollup_cache::RollupReader;
-use crate::rollup_cache::store::ObjectListing;
+use crate::rollup_cache::object::ObjectListing;
 
 const LISTING_AGE_MAX: Duration = Duration::from_secs(5);
 

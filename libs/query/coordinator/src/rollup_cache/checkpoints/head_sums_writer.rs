@@ -9,12 +9,13 @@ use clew_rollup::{FamilySet, Minute};
 use clew_runtime::ServiceError;
 
 use super::head_sums::has_families;
-use super::runs::{HEAD_SUMS_LEVEL, RunHistory, RunInput, RunSpec, RunWriter};
+use super::runs::{RunHistory, RunInput, RunSpec, RunWriter};
 use crate::fanout::scope::QueryScope;
 use crate::partial::missing::MissingSources;
 use crate::request::encode_range;
 use crate::rollup_cache::encode::require_complete;
 use crate::rollup_cache::merged::period::time_range;
+use crate::rollup_cache::plan::HEAD_SUMS_LEVEL;
 use crate::rollup_cache::store::merge_error;
 use crate::rollup_cache::{RollupCacheWriter, RollupReader};
 use crate::snapshot::selection::ShardSelection;

@@ -7,7 +7,7 @@ use clew_engine::{RollupPlan, SplitSet};
 use clew_proto::query::v1::leaf_request::LeafOperation;
 use clew_proto::query::v1::rollup_checkpoint::Run;
 use clew_proto::query::v1::{WriteRunRequest, WriteRunResponse};
-use clew_rollup::{FamilySet, Minute, RollupSelection, SHORT_STEP_MINUTES, ServiceSet};
+use clew_rollup::{FamilySet, Minute, RollupSelection, SHORT_STEP_MINUTES};
 use clew_runtime::{Rng, ServiceError};
 use futures::stream::{self, StreamExt, TryStreamExt};
 
@@ -18,7 +18,7 @@ use crate::fanout::scope::QueryScope;
 use crate::partial::missing::MissingSources;
 use crate::rollup_cache::RollupReader;
 use crate::rollup_cache::encode::{SumSpec, require_complete, select_all};
-use crate::rollup_cache::plan::run_terms;
+use crate::rollup_cache::plan::{HEAD_SUMS_LEVEL, run_services, run_terms};
 use crate::rollup_cache::reader::SumError;
 use crate::rollup_cache::store::merge_error;
 use crate::routing::PeerQuerier;
@@ -33,9 +33,6 @@ const OBJECT_MEMORY_DIVISOR: u64 = 3;
 /// The longest step of a run. With a step of an hour, it would repeat its largest tables to save half of the
 /// cells.
 const LONG_STEP_MINUTES: u32 = 30;
-
-/// The level of the runs that head sums have besides those of a checkpoint. They last for minutes at most.
-pub(crate) const HEAD_SUMS_LEVEL: u32 = u32::MAX - 1;
 
 /// What goes into a run.
 #[derive(Clone, Copy)]
@@ -61,11 +58,6 @@ pub(super) struct RunHistory {
     passes: AtomicU32,
     /// Counts the partitions, so that the queriers take turns.
     turns: AtomicU32,
-}
-
-/// The services of a partition of a run.
-pub(crate) fn run_services(run: &Run) -> ServiceSet {
-    ServiceSet::partition(run.partition, run.partitions)
 }
 
 /// Whether two entries of a manifest are partitions of the same run.

@@ -9,7 +9,8 @@ use clew_rollup::Minute;
 use clew_runtime::ServiceError;
 use prost::Message;
 
-use super::keys::{ManifestId, manifests_prefix};
+use super::keys::manifests_prefix;
+use super::manifest_id::ManifestId;
 use super::runs::RunHistory;
 use super::update::CheckpointUpdate;
 use crate::fanout::scope::QueryScope;

@@ -13,8 +13,8 @@ use super::period::time_range;
 use crate::fanout::leaf_query::RollupLeafQuery;
 use crate::fanout::scope::QueryScope;
 use crate::rollup_cache::RollupReader;
+use crate::rollup_cache::object::StoredRollup;
 use crate::rollup_cache::plan::{MergedRollup, SumPlan, SumTerm, had_spans_near};
-use crate::rollup_cache::store::StoredRollup;
 
 const LISTING_AGE_MAX: Duration = Duration::from_secs(30);
 

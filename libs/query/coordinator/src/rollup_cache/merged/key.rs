@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use clew_model::TenantId;
 
 use super::period::{PERIOD_LENGTHS, RollupPeriod};
-use crate::rollup_cache::store::{ObjectListing, tenant_hash};
+use crate::rollup_cache::object::{ObjectListing, tenant_hash};
 
 pub(super) const PREFIX: &str = "merged-rollups";
 
