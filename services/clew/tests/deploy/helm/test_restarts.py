@@ -21,7 +21,7 @@ RESTARTS = {
     "replace-ids": ({"config": {"ingester": {"replace_ids": True}}}, {"ingester", "querier", "compactor", "single"}),
     "dimensions": ({"config": {"span_metrics": {"dimensions": ["a"]}}}, SERVERS - {"distributor", "metastore"}),
     "weights": ({"config": {"querier": {"query": {"weight_attribute": "a"}}}}, SERVERS - {"distributor", "metastore"}),
-    "bucket": ({"bucket": {"region": "eu-west-1"}}, SERVERS - {"distributor"}),
+    "bucket": ({"bucket": {"region": "eu-west-1"}}, SERVERS),
     "telemetry": ({"config": {"telemetry": {"log_level": "debug"}}}, SERVERS),
     "horizon": ({"config": {"trace_horizon": "2h"}}, SERVERS),
     "members": ({"metastore": {"replicas": 5}}, SERVERS),
