@@ -16,7 +16,7 @@ use self::order::{NumberedSpan, SpanSorter, received_sizes};
 use crate::error::PushError;
 use crate::pending::{AcceptedRequest, PendingPart, PendingRequest};
 use crate::router::LeaderNode;
-use crate::tenant_types::{TenantTypeCache, TenantTypes, TypedBatch};
+use crate::tenant_types::{TenantTypeCache, TenantTypes, TypeTableKey, TypedBatch};
 
 /// Which definitions of span types a batch carries.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -252,7 +252,8 @@ impl BatchPacker<'_> {
         batch: &mut Batch,
     ) -> Result<SentDefinitions, PushError> {
         let PackOptions { deps, carried, .. } = *self.options;
-        let types = cache.get(tenant, &deps.rng, deps.clock.monotonic());
+        let key = TypeTableKey::new(tenant, shard);
+        let types = cache.get(&key, &deps.rng, deps.clock.monotonic());
         let shard = (carried == CarriedDefinitions::New).then_some(shard);
         let typed = types.encode(shard, spans.len(), |encoder| {
             spans.chunk_by(|a, b| a.scope == b.scope).try_for_each(|run| {
@@ -261,7 +262,7 @@ impl BatchPacker<'_> {
             })
         });
         let TypedBatch { encoded, epoch, table_bytes } = typed.map_err(encoding_error)?;
-        cache.resize(tenant, &types, table_bytes);
+        cache.resize(&key, &types, table_bytes);
         (batch.typed, batch.type_epoch) =
             (encoded.compress().map_err(encoding_error)?.into(), epoch);
         Ok(SentDefinitions { types, numbers: encoded.definitions })

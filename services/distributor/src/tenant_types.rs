@@ -10,8 +10,15 @@ use clew_model::TenantId;
 use clew_runtime::Rng;
 use parking_lot::Mutex;
 
-/// A tenant whose table has grown to this size starts a new one.
-const TENANT_BYTES_MAX: usize = 16 << 20;
+/// One core encodes with a table at a time. This many shards take a quarter of a million spans per second,
+/// which leaves that core time to spare even if one distributor has to take them all.
+const SHARDS_PER_STRIPE: u32 = 24;
+
+/// So that all tables of a tenant fit into [`BYTES_MAX`].
+const STRIPES_MAX: u32 = 4;
+
+/// A table that has grown to this size is replaced.
+const TABLE_BYTES_MAX: usize = 16 << 20;
 
 /// Beyond this size of all tables, the largest ones go.
 const BYTES_MAX: usize = 64 << 20;
@@ -21,18 +28,31 @@ const AGE_MAX: Duration = Duration::from_secs(600);
 
 const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
 
+/// Which table encodes a batch. Those of different tables are encoded side by side.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct TypeTableKey {
+    tenant: TenantId,
+    stripe: u32,
+}
+
+impl TypeTableKey {
+    pub(crate) fn new(tenant: &TenantId, shard: u32) -> TypeTableKey {
+        TypeTableKey { tenant: tenant.clone(), stripe: shard / SHARDS_PER_STRIPE % STRIPES_MAX }
+    }
+}
+
 /// The types of all tenants.
 #[derive(Default)]
-pub(crate) struct TenantTypeCache(Mutex<CachedTenants>);
+pub(crate) struct TenantTypeCache(Mutex<CachedTables>);
 
 #[derive(Default)]
-struct CachedTenants {
-    tenants: BTreeMap<TenantId, CachedTenant>,
+struct CachedTables {
+    tables: BTreeMap<TypeTableKey, CachedTable>,
     bytes: usize,
     swept_at: Duration,
 }
 
-struct CachedTenant {
+struct CachedTable {
     types: Arc<TenantTypes>,
     created_at: Duration,
     bytes: usize,
@@ -40,43 +60,42 @@ struct CachedTenant {
 
 impl TenantTypeCache {
     /// `now` is on the monotonic clock.
-    pub(crate) fn get(&self, tenant: &TenantId, rng: &Rng, now: Duration) -> Arc<TenantTypes> {
+    pub(crate) fn get(&self, key: &TypeTableKey, rng: &Rng, now: Duration) -> Arc<TenantTypes> {
         let mut cache = self.0.lock();
         if now >= cache.swept_at + SWEEP_INTERVAL {
-            cache.tenants.retain(|_, cached| now < cached.created_at + AGE_MAX);
-            cache.bytes = cache.tenants.values().map(|cached| cached.bytes).sum();
+            cache.tables.retain(|_, cached| now < cached.created_at + AGE_MAX);
+            cache.bytes = cache.tables.values().map(|cached| cached.bytes).sum();
             cache.swept_at = now;
         }
-        let cached = cache.tenants.entry(tenant.clone()).or_insert_with(|| {
+        let cached = cache.tables.entry(key.clone()).or_insert_with(|| {
             let table = Mutex::new(TypeTable::new(rng.next_u64(), rng.next_u64()));
             let types = Arc::new(TenantTypes { table, shards: Mutex::default() });
-            CachedTenant { types, created_at: now, bytes: 0 }
+            CachedTable { types, created_at: now, bytes: 0 }
         });
         cached.types.clone()
     }
 
-    /// Records the size that the table of a tenant has grown to, and enforces the limits.
-    pub(crate) fn resize(&self, tenant: &TenantId, types: &Arc<TenantTypes>, bytes: usize) {
-        let CachedTenants { tenants, bytes: total, .. } = &mut *self.0.lock();
-        let Some(cached) = tenants.get_mut(tenant).filter(|it| Arc::ptr_eq(&it.types, types))
-        else {
+    /// Records the size that a table has grown to, and enforces the limits.
+    pub(crate) fn resize(&self, key: &TypeTableKey, types: &Arc<TenantTypes>, bytes: usize) {
+        let CachedTables { tables, bytes: total, .. } = &mut *self.0.lock();
+        let Some(cached) = tables.get_mut(key).filter(|it| Arc::ptr_eq(&it.types, types)) else {
             return;
         };
         *total = *total + bytes - std::mem::replace(&mut cached.bytes, bytes);
-        if bytes > TENANT_BYTES_MAX {
-            tenants.remove(tenant);
+        if bytes > TABLE_BYTES_MAX {
+            tables.remove(key);
             *total -= bytes;
         }
         while *total > BYTES_MAX
             && let Some(largest) =
-                tenants.iter().max_by_key(|(_, it)| it.bytes).map(|it| it.0.clone())
+                tables.iter().max_by_key(|(_, it)| it.bytes).map(|it| it.0.clone())
         {
-            *total -= tenants.remove(&largest).map_or(0, |cached| cached.bytes);
+            *total -= tables.remove(&largest).map_or(0, |cached| cached.bytes);
         }
     }
 }
 
-/// The types of one tenant.
+/// The types of one tenant, for one stripe of shards.
 pub(crate) struct TenantTypes {
     table: Mutex<TypeTable>,
     /// Has a lock of its own, so that an acknowledgement never waits until a batch is encoded.
@@ -95,7 +114,7 @@ pub(crate) struct TypedBatch {
     pub(crate) encoded: EncodedBatch,
     /// The epoch whose definitions it leaves out, or 0.
     pub(crate) epoch: u64,
-    /// The memory use of its tenant's types afterwards.
+    /// The memory use of its table afterwards.
     pub(crate) table_bytes: usize,
 }
 
@@ -143,12 +162,24 @@ mod tests {
     use super::*;
 
     #[test]
+    fn the_shards_of_a_large_cluster_are_encoded_side_by_side() {
+        let (cache, rng) = (TenantTypeCache::default(), Rng::seeded(1));
+        let get =
+            |shard| cache.get(&TypeTableKey::new(&TenantId::single(), shard), &rng, Duration::ZERO);
+        let first = get(0);
+        let _encoding = first.table.lock();
+        let is_free = [23, 24, 48, 95, 96].map(|shard| get(shard).table.try_lock().is_some());
+        assert_eq!(is_free, [false, true, true, true, false]);
+    }
+
+    #[test]
     fn a_tenant_with_too_many_types_loses_only_its_own() {
         let (cache, rng) = (TenantTypeCache::default(), Rng::seeded(1));
-        let tenants = Vec::from_iter((0..6).map(|at| TenantId::parse(&format!("t{at}")).unwrap()));
+        let key = |at| TypeTableKey::new(&TenantId::parse(&format!("t{at}")).unwrap(), 0);
+        let tenants = Vec::from_iter((0..6).map(key));
         let get = |at: usize, now| cache.get(&tenants[at], &rng, now);
         let first = Vec::from_iter((0..6).map(|at| get(at, Duration::ZERO)));
-        let max = TENANT_BYTES_MAX;
+        let max = TABLE_BYTES_MAX;
         for (at, bytes) in [1_000, max + 1, max - 1, max, max - 1, max - 1].into_iter().enumerate()
         {
             cache.resize(&tenants[at], &first[at], bytes);

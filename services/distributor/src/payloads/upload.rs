@@ -16,6 +16,7 @@ use crate::append::{append_packed, pack};
 use crate::context::IngestContext;
 use crate::pack::{CarriedDefinitions, PackedBatch};
 use crate::pending::PendingRequest;
+use crate::tenant_types::TypeTableKey;
 
 /// Appends requests of any tenants. `owner` is the result of the check of the bucket.
 pub(super) async fn append_through_bucket(
@@ -23,12 +24,7 @@ pub(super) async fn append_through_bucket(
     requests: Vec<PendingRequest>,
     owner: Result<(), String>,
 ) {
-    let mut groups: BTreeMap<_, Vec<PendingRequest>> = BTreeMap::new();
-    for pending in requests {
-        let key = (pending.request.tenant.clone(), pending.request.signal == Signal::Logs);
-        groups.entry(key).or_default().push(pending);
-    }
-    let packed = groups.into_values().map(|group| pack(ingest, group, CarriedDefinitions::New));
+    let packed = group_by_table(requests).map(|group| pack(ingest, group, CarriedDefinitions::New));
     let mut batches = Vec::from_iter(join_all(packed).await.into_iter().flatten());
     // Then a leader reads one range, and so does a replay of one shard.
     batches.sort_by_key(|packed| (packed.leader.node, packed.shard));
@@ -40,6 +36,24 @@ pub(super) async fn append_through_bucket(
         ingest.record_payload_failure(&error);
     }
     append_packed(ingest, batches).await;
+}
+
+/// Divides the parts of requests into groups that can be packed side by side.
+fn group_by_table(requests: Vec<PendingRequest>) -> impl Iterator<Item = Vec<PendingRequest>> {
+    let mut groups: BTreeMap<_, Vec<PendingRequest>> = BTreeMap::new();
+    for PendingRequest { request, parts } in requests {
+        for pending in parts {
+            let table = TypeTableKey::new(&request.tenant, pending.part.shard.0);
+            let group = groups.entry((table, request.signal == Signal::Logs)).or_default();
+            match group.last_mut().filter(|last| Arc::ptr_eq(&last.request, &request)) {
+                Some(last) => last.parts.push(pending),
+                None => {
+                    group.push(PendingRequest { request: request.clone(), parts: vec![pending] })
+                }
+            }
+        }
+    }
+    groups.into_values()
 }
 
 /// Gives each batch its reference, once the payload is in the bucket.

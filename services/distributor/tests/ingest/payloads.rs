@@ -59,6 +59,17 @@ async fn the_requests_of_an_interval_become_one_payload_for_all_shards_and_tenan
 }
 
 #[tokio::test]
+async fn many_shards_are_packed_with_several_tables_and_still_share_one_payload() {
+    let config =
+        DistributorConfig { payloads: PayloadMode::Bucket, ..DistributorConfig::default() };
+    let cluster = Cluster::new(120, true, config);
+    let batches = push(&cluster, "a", None).await;
+    assert_eq!(count_references(&batches), (batches.len(), batches.len()));
+    assert_eq!(BTreeSet::from_iter(batches.iter().map(|batch| batch.shard)).len(), batches.len());
+    assert_eq!(cluster.metric("clew_distributor_payloads_total"), Some(1.0));
+}
+
+#[tokio::test]
 async fn after_a_failure_batches_go_into_the_log_until_a_probe_passes() {
     for fault in [StorageFault::Full, StorageFault::Deny, StorageFault::Forget] {
         let cluster = cluster(PayloadMode::Bucket);
