@@ -80,7 +80,7 @@ impl RowShapes {
             by_shape[usize::from(*index)] += 1;
         }
         let mut counts = vec![0usize; shapes.fields().len()];
-        for (ordinal, count) in self.used.iter().zip(by_shape) {
+        for (ordinal, count) in self.used.iter().zip(by_shape).filter(|(_, count)| *count > 0) {
             for field in shapes.shape(*ordinal).unwrap_or_default() {
                 let field_count = &mut counts[*field as usize];
                 *field_count = field_count.saturating_add(count);

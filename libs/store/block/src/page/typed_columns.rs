@@ -36,6 +36,16 @@ struct FieldSlots {
     slots: Vec<u32>,
 }
 
+/// What the types of a page say about one field.
+#[derive(Default)]
+struct FieldTally {
+    has_values: bool,
+    is_wanted: bool,
+    open: usize,
+    /// Zero unless it is wanted.
+    values: usize,
+}
+
 /// A type that a page has.
 struct UsedType {
     shape: u32,
@@ -65,41 +75,56 @@ impl TypedRows {
             counted[index].1 += 1;
             rows.push(index);
         }
-        let definitions = records.shapes.fields();
-        let has_values = |field: &ShapeField| field.encoding.column_type() != ColumnType::Empty;
-        let has_values = Vec::from_iter(definitions.iter().map(has_values));
-        let mut fields = vec![FieldSlots::default(); definitions.len()];
-        let (mut used, mut slots, mut steps) =
-            (Vec::with_capacity(counted.len()), Vec::with_capacity(16 * counted.len()), 0usize);
-        let mut lengths = vec![0; definitions.len()];
         let stored_types = &records.values.open()?.types;
-        for (ordinal, count) in counted {
-            let stored = stored_types.get(ordinal).ok_or(corrupt("a type is missing"))?;
+        // The types of a page are spread over the table. In short loops, their cache misses overlap.
+        let stored = counted.iter().map(|(ordinal, _)| stored_types.get(*ordinal));
+        let stored = stored.collect::<Option<Vec<_>>>().ok_or(corrupt("a type is missing"))?;
+        let (mut used, mut rests) =
+            (Vec::with_capacity(stored.len()), Vec::with_capacity(stored.len()));
+        for stored in stored {
             let mut reader = SectionReader::new(PAGE, stored);
-            let (shape, scope, first) = (reader.varint_u32()?, reader.varint_u32()?, slots.len());
-            let its_fields = records.shapes.shape(shape).ok_or(corrupt("a shape is missing"))?;
+            let (shape, scope) = (reader.varint_u32()?, reader.varint_u32()?);
+            used.push(UsedType { shape, scope, wanted: 0..0 });
+            rests.push((reader, records.shapes.shape(shape).ok_or(corrupt("a shape is missing"))?));
+        }
+        let tally = |(field, is_wanted): (&ShapeField, &bool)| FieldTally {
+            has_values: field.encoding.column_type() != ColumnType::Empty,
+            is_wanted: *is_wanted,
+            ..FieldTally::default()
+        };
+        let mut tallies = Vec::from_iter(records.shapes.fields().iter().zip(wanted).map(tally));
+        let (mut slots, mut steps) = (Vec::with_capacity(16 * used.len()), 0usize);
+        for ((used, (mut reader, its_fields)), (_, count)) in
+            used.iter_mut().zip(rests).zip(counted)
+        {
             // Every field takes at least one byte of its span.
             steps = steps.saturating_add(its_fields.len().saturating_mul(count));
             if steps > entry.raw_length as usize {
                 return Err(corrupt("it has more values than bytes"));
             }
-            for field in its_fields.iter().map(|field| *field as usize) {
-                if has_values[field] {
+            let first = slots.len();
+            for field in its_fields {
+                let tally = &mut tallies[*field as usize];
+                if tally.has_values {
                     let slot = u32::try_from(reader.short_varint()?).unwrap_or(u32::MAX);
-                    fields[field].open += if slot == OPEN { count } else { 0 };
-                    if wanted[field] {
-                        lengths[field] += count;
-                        slots.push((field, slot));
+                    tally.open += usize::from(slot == OPEN) * count;
+                    if tally.is_wanted {
+                        tally.values += count;
+                        slots.push((*field, slot));
                     }
                 }
             }
             reader.finish()?;
-            used.push(UsedType { shape, scope, wanted: first..slots.len() });
+            used.wanted = first..slots.len();
         }
-        fields.iter_mut().zip(lengths).for_each(|(field, length)| field.slots.reserve(length));
+        let empty = |tally: &FieldTally| FieldSlots {
+            open: tally.open,
+            slots: Vec::with_capacity(tally.values),
+        };
+        let mut fields = Vec::from_iter(tallies.iter().map(empty));
         let types = || rows.iter().map(|row| &used[*row]);
         for &(field, slot) in types().flat_map(|used| &slots[used.wanted.clone()]) {
-            fields[field].slots.push(slot);
+            fields[field as usize].slots.push(slot);
         }
         Ok(TypedRows {
             shapes: RowShapes::from_types(used.iter().map(|used| used.shape), &rows)?,
