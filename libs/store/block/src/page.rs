@@ -50,7 +50,7 @@ pub(crate) use self::all_values::{
 };
 pub use self::assemble::AttributeSelection;
 pub(crate) use self::assemble::{FieldValueSource, assemble_span};
-pub use self::attribute::PageAttributeReader;
+pub use self::attribute::{AttributePage, PageAttributeReader};
 pub(crate) use self::copy::{CopiedRow, RowCopier};
 pub(crate) use self::decode::PageCursor;
 pub use self::decode::SpanPage;

@@ -12,6 +12,7 @@ mod index;
 mod logs;
 mod metrics_cache;
 mod open;
+mod packed_pages;
 mod page_budget;
 mod pages;
 mod projection;

@@ -1,13 +1,17 @@
 //! Reads one attribute from pages, without assembling spans.
 
-use std::ops::ControlFlow;
+use std::ops::{ControlFlow, Range};
 
 use clew_traceql::value::Static;
 use hashbrown::HashMap;
 
+use super::BlockRecords;
+use super::fields::{FieldSelection, PageFields};
 use super::read_values::FieldValues;
+use super::row_shapes::RowShapes;
 use super::shapes::{FieldEncoding, SpanShapes};
-use super::{BlockRecords, SpanPage};
+use crate::error::BlockError;
+use crate::format::page_entry::PageEntry;
 use crate::rowset::row_set::RowSet;
 use crate::stored_attribute::{StoredAttribute, StoredValueVisitor};
 
@@ -25,12 +29,44 @@ struct AttributeLayout {
     counts: [usize; COLUMNS.len()],
 }
 
+/// A page of which only some attributes are decoded.
+#[derive(Debug)]
+pub struct AttributePage {
+    rows: Range<u32>,
+    shapes: RowShapes,
+    columns: Vec<FieldValues>,
+}
+
+impl AttributePage {
+    /// Verifies and decodes the bytes of a page. Its columns are not needed.
+    ///
+    /// # Errors
+    /// [`BlockError::Corrupt`] when they are not what the directory describes.
+    pub fn decode<'a>(
+        packed: &[u8],
+        entry: &PageEntry,
+        records: &BlockRecords,
+        attributes: impl Iterator<Item = &'a StoredAttribute>,
+    ) -> Result<AttributePage, BlockError> {
+        let fields = attributes.flat_map(|attribute| column_fields(attribute, &records.shapes));
+        let fields = Vec::from_iter(fields.flatten());
+        let PageFields { shapes, columns, .. } =
+            PageFields::read(packed, entry, records, FieldSelection::Fields(&fields))?;
+        Ok(AttributePage { rows: entry.first_row..entry.first_row + entry.rows, shapes, columns })
+    }
+}
+
+/// The field of each of [`COLUMNS`].
+fn column_fields(attribute: &StoredAttribute, shapes: &SpanShapes) -> [Option<u32>; COLUMNS.len()] {
+    COLUMNS
+        .map(|encoding| shapes.attribute(encoding, attribute.in_event, attribute.name.as_bytes()))
+}
+
 /// Reads an attribute from the pages of one block.
 #[derive(Debug)]
 pub struct PageAttributeReader<'a> {
     attribute: &'a StoredAttribute,
     shapes: &'a SpanShapes,
-    /// The field of each of [`COLUMNS`].
     fields: [Option<u32>; COLUMNS.len()],
     /// By the ordinal of the shape.
     layouts: HashMap<u32, AttributeLayout>,
@@ -38,8 +74,7 @@ pub struct PageAttributeReader<'a> {
 
 impl<'a> PageAttributeReader<'a> {
     pub fn new(attribute: &'a StoredAttribute, records: &'a BlockRecords) -> Self {
-        let (shapes, name) = (&records.shapes, attribute.name.as_bytes());
-        let fields = COLUMNS.map(|encoding| shapes.attribute(encoding, attribute.in_event, name));
+        let (shapes, fields) = (&*records.shapes, column_fields(attribute, &records.shapes));
         PageAttributeReader { attribute, shapes, fields, layouts: HashMap::new() }
     }
 
@@ -47,15 +82,15 @@ impl<'a> PageAttributeReader<'a> {
     /// values that are not scalars, and those that are encoded in an unusual way.
     pub fn visit(
         &mut self,
-        page: &SpanPage,
+        page: &AttributePage,
         rows: &RowSet,
         visit: &mut StoredValueVisitor<'_>,
     ) -> ControlFlow<()> {
         let columns = self.fields.map(|field| page.columns.get(field? as usize));
-        let mut wanted = rows.range(page.rows()).peekable();
+        let mut wanted = rows.range(page.rows.clone()).peekable();
         let (mut positions, mut text) = ([0; COLUMNS.len()], Vec::new());
-        for (at, row) in page.rows().enumerate() {
-            let (Some(shape), Some(_)) = (page.shape_at(at), wanted.peek()) else { break };
+        for (at, row) in page.rows.clone().enumerate() {
+            let (Some(shape), Some(_)) = (page.shapes.get(at), wanted.peek()) else { break };
             let AttributeLayout { first, counts } = self.layout(shape);
             if wanted.next_if_eq(&row).is_some()
                 && let Some(value) =

@@ -9,18 +9,13 @@ use clew_block::{Block, BlockError, BlockSearcher, LookupResult, PageEntry, Page
 use clew_model::TimeRange;
 use futures::stream::{self, StreamExt, TryStreamExt};
 
-use super::cache::CachedPartKind;
 use super::index::BorrowedIndex;
-use super::pages::slice_range;
+use super::packed_pages::{NumberedPage, packed_runs};
 use super::reader::BlockSource;
-use super::reads::{ReadPath, UnverifiedBytes};
 use super::scan_plan::{ConditionRows, ScanPlan, has_scannable_conditions};
 use super::verified::VerifiedRowsCache;
 use crate::QueryError;
 use crate::select::candidates::TraceSelection;
-
-/// Maximum size of a read in bytes, unless a single page is larger.
-const RUN_BYTES_MAX: u64 = 2 << 20;
 
 /// Maximum number of concurrent reads per block, as far as the page budget allows.
 const RUNS_AT_ONCE: usize = 16;
@@ -31,9 +26,6 @@ const SAMPLE_PAGES: usize = 4;
 
 /// Fewer pages are scanned without taking a sample first.
 const SAMPLED_PAGES_MIN: usize = 16;
-
-/// A page by its number.
-type NumberedPage = (u32, PageEntry);
 
 /// The result of each condition of a scanner, in some pages.
 type ScanResults = Vec<LookupResult>;
@@ -128,16 +120,14 @@ impl BlockSource {
     async fn scan_pages(
         &self,
         scanner: &Arc<PageScanner>,
-        mut pages: &[NumberedPage],
+        pages: &[NumberedPage],
         scanned: &mut [ConditionRows],
     ) -> Result<(), QueryError> {
+        let scanner = Arc::clone(scanner);
+        let scan = move |pages: &[(PageEntry, Bytes)]| scan_packed_pages(&scanner, pages);
         let mut runs = Vec::new();
-        while let Some((_, first)) = pages.first() {
-            let end = first.bytes.start.saturating_add(RUN_BYTES_MAX);
-            let run;
-            (run, pages) =
-                pages.split_at(pages.partition_point(|(_, page)| page.bytes.end <= end).max(1));
-            runs.push(self.retry_if_corrupt(move |via| self.scan_run(scanner, run, via)));
+        for run in packed_runs(pages) {
+            runs.push(self.process_run(run, scan.clone()));
         }
         let mut results = stream::iter(runs).buffer_unordered(RUNS_AT_ONCE);
         while let Some(of_run) = results.try_next().await? {
@@ -145,75 +135,6 @@ impl BlockSource {
         }
         Ok(())
     }
-
-    async fn scan_run(
-        &self,
-        scanner: &Arc<PageScanner>,
-        run: &[NumberedPage],
-        via: ReadPath,
-    ) -> Result<ScanResults, QueryError> {
-        let _permit = self.step.page_budget.acquire(run_bytes(run)).await?;
-        let (mut pages, mut missing) = (Vec::new(), Vec::new());
-        for (number, page) in run {
-            match self.cached::<Bytes>(CachedPartKind::PackedPage(*number)) {
-                Some(bytes) => pages.push((page.clone(), Bytes::clone(&bytes))),
-                None => missing.push((*number, page.clone())),
-            }
-        }
-        let read = self.read_packed_pages(&missing, via).await?;
-        let bytes = read.iter().map(|section| section.bytes.clone());
-        pages.extend(missing.iter().map(|(_, page)| page.clone()).zip(bytes));
-        let admitted = missing.iter().zip(&read).filter(|(_, read)| self.admits(read.bytes.len()));
-        let admitted =
-            Vec::from_iter(admitted.map(|((number, _), read)| (*number, read.bytes.clone())));
-        let scanner = Arc::clone(scanner);
-        let work = move || {
-            // Without a copy, a cached page would keep the whole run in memory.
-            let copy = |(number, bytes): (u32, Bytes)| (number, Bytes::copy_from_slice(&bytes));
-            Ok((
-                scan_packed_pages(&scanner, &pages)?,
-                Vec::from_iter(admitted.into_iter().map(copy)),
-            ))
-        };
-        let (results, admitted) = self.compute(work).await?;
-        self.write_disk_cache(read);
-        for (number, bytes) in admitted {
-            self.cache_section(CachedPartKind::PackedPage(number), bytes);
-        }
-        Ok(results)
-    }
-
-    /// Reads pages of one run. A request to a remote bucket costs more than any gap between them.
-    async fn read_packed_pages(
-        &self,
-        pages: &[NumberedPage],
-        via: ReadPath,
-    ) -> Result<Vec<UnverifiedBytes>, QueryError> {
-        let ranges = Vec::from_iter(pages.iter().map(|(_, page)| page.bytes.clone()));
-        if self.reader.bucket.is_local() {
-            return self.read_all(&ranges, via).await;
-        }
-        let on_disk = self.read_cached_ranges(&ranges, via).await?;
-        let missing = ranges.iter().zip(&on_disk).filter(|(_, bytes)| bytes.is_none());
-        let whole = missing.map(|(range, _)| range.clone()).reduce(|all, next| all.start..next.end);
-        let whole = whole.unwrap_or_default();
-        let fetched = self.read(whole.clone(), ReadPath::Bucket).await?.bytes;
-        let section = |(range, on_disk)| match on_disk {
-            Some(bytes) => Ok(UnverifiedBytes { bytes, fetched: None }),
-            None => Ok(UnverifiedBytes {
-                bytes: slice_range(&fetched, &whole, range).unwrap_or_default(),
-                fetched: Some(self.object_range(range)?),
-            }),
-        };
-        ranges.iter().zip(on_disk).map(section).collect()
-    }
-}
-
-/// The memory for reading a run, and for unpacking one of its pages at a time.
-fn run_bytes(run: &[NumberedPage]) -> u64 {
-    let Some(((_, first), (_, last))) = run.first().zip(run.last()) else { return 0 };
-    let unpacked = run.iter().map(|(_, page)| page.raw_length).max().unwrap_or(0);
-    last.bytes.end - first.bytes.start + u64::from(unpacked)
 }
 
 fn scan_packed_pages(

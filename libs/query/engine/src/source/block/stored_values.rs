@@ -3,9 +3,12 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use clew_block::{Block, PageAttributeReader, RowSet};
+use bytes::Bytes;
+use clew_block::{AttributePage, Block, PageAttributeReader, PageEntry, RowSet};
 use clew_runtime::memory_budget::MemoryReservation;
+use futures::future::try_join_all;
 
+use super::packed_pages::packed_runs;
 use super::reader::BlockSource;
 use crate::QueryError;
 use crate::metrics::{MetricsPlan, MissingValues, StoredColumn};
@@ -34,12 +37,12 @@ impl BlockSource {
         for group in Vec::from_iter(numbers).chunks(at_once) {
             let group = BTreeSet::from_iter(group.iter().copied());
             let page_reservation = self.reserve_for_pages(block, &group).await?;
-            let pages = self.pages(block, group).await?;
+            let pages = self.attribute_pages(block, &group, &missing).await?;
             let (block, missing) = (Arc::clone(block), Arc::clone(&missing));
             let read = move || {
                 let flow = missing.iter().zip(&mut columns).try_for_each(|(missing, column)| {
                     let mut reader = PageAttributeReader::new(&missing.attribute, block.records());
-                    pages.values().try_for_each(|page| {
+                    pages.iter().try_for_each(|page| {
                         reader.visit(page, &missing.rows, &mut |row, value| column.push(row, value))
                     })
                 });
@@ -55,6 +58,35 @@ impl BlockSource {
             }
         }
         Ok(columns)
+    }
+
+    async fn attribute_pages(
+        &self,
+        block: &Block,
+        numbers: &BTreeSet<usize>,
+        missing: &Arc<Vec<MissingValues>>,
+    ) -> Result<Vec<AttributePage>, QueryError> {
+        let numbered = |number: &usize| {
+            Some((u32::try_from(*number).ok()?, block.pages().entries().get(*number)?.clone()))
+        };
+        let pages = Vec::from_iter(numbers.iter().filter_map(numbered));
+        let (records, missing) = (Arc::clone(block.records()), Arc::clone(missing));
+        let decode = move |pages: &[(PageEntry, Bytes)]| {
+            let decode = |(entry, packed): &(PageEntry, Bytes)| {
+                AttributePage::decode(
+                    packed,
+                    entry,
+                    &records,
+                    missing.iter().map(|of| &of.attribute),
+                )
+            };
+            pages.iter().map(decode).collect::<Result<Vec<_>, _>>()
+        };
+        let mut runs = Vec::new();
+        for run in packed_runs(&pages) {
+            runs.push(self.process_run(run, decode.clone()));
+        }
+        Ok(try_join_all(runs).await?.into_iter().flatten().collect())
     }
 }
 
