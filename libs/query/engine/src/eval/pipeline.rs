@@ -192,6 +192,30 @@ impl CompiledPipeline {
         matches!(*self.stages, [CompiledStage::Spansets(SpansetPlan::Filter(_))])
     }
 
+    /// A filter, and how many spans of a matching trace pass it at least, if that is more than one.
+    /// No stage adds spans, so a later `count()` is at most the number that the first filter has found.
+    pub(crate) fn spans_min(&self) -> Option<(usize, usize)> {
+        let [CompiledStage::Spansets(SpansetPlan::Filter(first)), rest @ ..] = &*self.stages else {
+            return None;
+        };
+        let required = rest.iter().filter_map(|stage| match stage {
+            CompiledStage::Scalar(CompiledScalarFilter {
+                op,
+                left:
+                    ScalarPlan::Aggregate(CompiledAggregate {
+                        function: AggregateFunction::Count, ..
+                    }),
+                right: ScalarPlan::Literal(Static::Int(count)),
+            }) => match op {
+                CompareOp::Gt => usize::try_from(*count).ok()?.checked_add(1),
+                CompareOp::Ge | CompareOp::Eq => usize::try_from(*count).ok(),
+                _ => None,
+            },
+            _ => None,
+        });
+        required.max().filter(|spans| *spans > 1).map(|spans| (*first, spans))
+    }
+
     /// Whether a trace may have several spansets.
     pub(crate) const fn has_groups(&self) -> bool {
         self.has_groups

@@ -13,6 +13,8 @@ pub(crate) struct RowFilter {
     pub(crate) node_count: usize,
     /// Whether log records can change the result.
     pub(crate) reads_events: bool,
+    /// Whether neither log records nor other spans can.
+    pub(crate) needs_only_span: bool,
 }
 
 #[derive(Debug)]
@@ -42,7 +44,10 @@ impl RowFilter {
     pub(crate) fn new(filter: &FieldExpr) -> RowFilter {
         let mut node_count = 0;
         let root = FilterNode::new(filter, &mut node_count);
-        RowFilter { root, node_count, reads_events: filter.fields().iter().any(FieldRef::is_event) }
+        let fields = filter.fields();
+        let reads_events = fields.iter().any(FieldRef::is_event);
+        let needs_only_span = !reads_events && !fields.iter().any(FieldRef::is_trace_level);
+        RowFilter { root, node_count, reads_events, needs_only_span }
     }
 
     pub(crate) const fn prefilter(&self) -> &Prefilter {

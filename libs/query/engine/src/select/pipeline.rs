@@ -35,7 +35,12 @@ pub(super) fn select(
             ..select_by_evaluation(index, selection, pipeline, &matcher)?
         },
     };
-    Ok(SelectedTraces { split: matcher.split_traces(selection)?, ..selected })
+    let mut split = matcher.split_traces(selection)?;
+    // If matches are common, the search ends before it has gathered many split traces.
+    if selected.whole.len() < selection.limit && selection.logs.is_none() {
+        matcher.rule_out_fragments(&mut split)?;
+    }
+    Ok(SelectedTraces { split, ..selected })
 }
 
 /// The whole traces that the prefilters do not rule out.

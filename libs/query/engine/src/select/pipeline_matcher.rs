@@ -1,5 +1,6 @@
 //! Runs a pipeline on the traces of one source, from its index and columns.
 
+use std::borrow::Cow;
 use std::cell::{Cell, OnceCell};
 use std::ops::ControlFlow;
 
@@ -9,7 +10,7 @@ use clew_traceql::{EvalError, FieldRef, Static};
 use super::candidate_trace::CandidateTrace;
 use super::candidates::TraceSelection;
 use super::index::{FilterRows, RowIndex, TraceRows};
-use super::row_matcher::RowMatcher;
+use super::row_matcher::{RowMatcher, RowMatches};
 use super::rows::{OrdinalSet, condition_rows, split_traces, split_traces_with};
 use crate::columns::ColumnBatch;
 use crate::eval::pipeline::{CompiledPipeline, Spanset, TraceCondition, TraceSpans};
@@ -101,19 +102,60 @@ impl<'a, I: RowIndex> PipelineMatcher<'a, I> {
     }
 
     /// Visits whole traces in the given order, each with its spansets, whose spans are rows. `None`
-    /// means that the trace has to be decoded. Stops if parts of the index have to be loaded first.
+    /// means that the trace has to be decoded. Traces with too few spans to match are left out. Stops if parts of the index have to be loaded first.
     pub(super) fn run(
         &self,
         traces: &[CandidateTrace],
         mut visit: impl FnMut(CandidateTrace, Option<Vec<Spanset>>) -> ControlFlow<()>,
     ) -> Result<(), BlockError> {
-        let batch = self.read_batch(traces)?;
+        let traces = self.with_enough_spans(traces)?;
+        let batch = self.read_batch(&traces)?;
         let _ = traces.iter().try_for_each(|trace| {
             if self.index.is_missing_index_parts() {
                 return ControlFlow::Break(());
             }
             visit(*trace, self.spansets(trace.ordinal, &batch))
         });
+        Ok(())
+    }
+
+    /// This spares reading the values of a grouping, which only pages may have.
+    fn with_enough_spans<'t>(
+        &self,
+        traces: &'t [CandidateTrace],
+    ) -> Result<Cow<'t, [CandidateTrace]>, BlockError> {
+        let spans_min = self.pipeline.spans_min().filter(|_| self.pipeline.has_groups());
+        let Some((filter, spans_min)) = spans_min else { return Ok(Cow::Borrowed(traces)) };
+        let candidates = self.filter(filter).candidates()?.set.as_some();
+        let candidates = candidates.map(|rows| FilterRows::new(rows.clone(), self.index));
+        let has_enough = |trace: &&CandidateTrace| {
+            self.index.trace_rows(trace.ordinal).is_none_or(|rows| match &candidates {
+                Some(candidates) => rows.matching_positions(candidates).len() >= spans_min,
+                None => rows.count() as usize >= spans_min,
+            })
+        };
+        Ok(traces.iter().filter(has_enough).copied().collect())
+    }
+
+    /// Removes the fragments in which columns show that no span matches, although lookups could not.
+    pub(super) fn rule_out_fragments(
+        &self,
+        fragments: &mut Vec<CandidateTrace>,
+    ) -> Result<(), BlockError> {
+        let (index, pipeline) = (self.index, self.pipeline);
+        if fragments.is_empty()
+            || !pipeline.is_single_filter()
+            || !pipeline.filters()[0].rows.needs_only_span
+            || index.has_zipkin_spans()
+            || self.filter(0).candidates()?.exact
+        {
+            return Ok(());
+        }
+        let ordinals = RowSet::from_iter(fragments.iter().map(|fragment| fragment.ordinal));
+        let RowMatches { mut matching, undecided } =
+            self.filter(0).matches(index.rows_of_traces(&ordinals))?;
+        matching.union_with(&undecided);
+        fragments.retain(|of| of.has_duplicates || index.has_row(of.ordinal, &matching));
         Ok(())
     }
 

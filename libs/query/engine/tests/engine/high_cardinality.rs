@@ -5,10 +5,11 @@ use std::sync::Arc;
 
 use clew_block::SpanTable;
 use clew_engine::{BlockCache, MetricsPlan, PartialMetrics, QueryEngine, QueryLimits, SpanSource};
+use clew_model::TraceId;
 use clew_proto::query::v1::MetricsRequest;
 use clew_traceql::series::StepSeries;
 
-use super::fixture::{Fixture, complete, put_block};
+use super::fixture::{Fixture, complete, plan, put_block};
 use super::spans::{AttributeValue, SpanModel, encode, later_span};
 
 const TRACES: u8 = 40;
@@ -108,5 +109,35 @@ async fn unindexed_values_are_counted() {
         assert_eq!(total("baseline_total"), 4000.0 - first + 1.0, "{name}");
         let left_out = |series: &StepSeries| *series.labels[0].0 == *"__meta_error";
         assert!(compared.iter().any(left_out), "{name}: it says that values are left out");
+    }
+}
+
+#[tokio::test]
+async fn a_trace_with_too_few_spans_for_a_group_is_not_decoded() {
+    let (engine, sources) = sources(table(|number| number)).await;
+    for source in sources {
+        let (source, mut decoded) = (std::slice::from_ref(&source), Vec::new());
+        for count in ["> 100", "= 101", ">= 100"] {
+            let plan = plan(&format!("{{ kind = client }} | by(span.a) | count() {count}"), 20);
+            let response = complete(engine.search(source, &plan).await.unwrap());
+            assert!(response.traces.is_empty());
+            decoded.push(response.inspected.unwrap().spans > 0);
+        }
+        assert_eq!(decoded, [false, false, true], "{}", source[0].info().name);
+    }
+}
+
+#[tokio::test]
+async fn only_split_traces_with_a_span_id_are_gathered_for_it() {
+    let (engine, sources) = sources(table(|number| number)).await;
+    let ids = Vec::from_iter((1..=TRACES).map(|trace| TraceId([trace; 16])));
+    for source in sources {
+        for (span_id, candidates) in [("0123456789abcdef", 0), ("0707070707070707", ids.len())] {
+            let plan =
+                plan(&format!("{{ span:id = `{span_id}` }}"), 20).with_split(ids.iter().copied());
+            let response =
+                complete(engine.search(std::slice::from_ref(&source), &plan).await.unwrap());
+            assert_eq!(response.split_candidates.len(), candidates * size_of::<TraceId>());
+        }
     }
 }
