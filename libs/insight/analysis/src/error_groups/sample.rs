@@ -1,7 +1,7 @@
 //! Counts failures by reading their traces: under a TraceQL filter, and in data from before rollups
 //! counted them.
 //!
-//! Beyond a limit, traces are sampled by ID. Services with many failed spans are sampled apart from
+//! Beyond a limit, traces are sampled. Services with many failed spans are sampled apart from
 //! the others, so that a flood in one service does not hide a rare failure in another.
 
 use std::cmp::Reverse;

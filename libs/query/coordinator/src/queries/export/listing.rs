@@ -16,7 +16,7 @@ use futures::future::join_all;
 use futures::stream::{self, StreamExt, TryStreamExt};
 
 use super::ExportCursor;
-use super::policy::{ExportPolicy, is_in_sample};
+use super::policy::{ExportPolicy, halve_sample};
 use crate::coordinator::QueryCoordinator;
 use crate::error::ReadResult;
 use crate::fanout::heads::collect_head_responses;
@@ -130,9 +130,9 @@ impl TraceListing {
     }
 
     fn add_group(&mut self, mut group: TraceGroup) {
-        group.ids.retain(|id| is_in_sample(*id, self.one_in));
         group.ids.sort_unstable();
         group.ids.dedup();
+        (1..=self.one_in.ilog2()).for_each(|round| halve_sample(&mut group.ids, round));
         group.ids.shrink_to_fit();
         self.listed += group.ids.len();
         self.groups.extend((!group.ids.is_empty()).then_some(group));
@@ -144,7 +144,7 @@ impl TraceListing {
     fn halve_sample(&mut self) {
         self.one_in *= 2;
         for group in &mut self.groups {
-            group.ids.retain(|id| is_in_sample(*id, self.one_in));
+            halve_sample(&mut group.ids, self.one_in.ilog2());
             group.ids.shrink_to_fit();
         }
         self.groups.retain(|group| !group.ids.is_empty());

@@ -1,6 +1,7 @@
 //! How an export that only needs a sample differs from one that needs every span.
 
 use clew_bucket::bucket_failure_cause;
+use clew_model::hash::hash;
 use clew_model::{ErrorKind, TraceId};
 use clew_runtime::ServiceError;
 use parking_lot::Mutex;
@@ -9,6 +10,9 @@ use crate::partial::missing::MissingSources;
 
 /// Differs from the seeds of shards and of downsampling, so that samples are independent of both.
 const SAMPLE_SEED: u64 = 0x5a3e_91c7_04bd_62f8;
+
+/// A sample keeps so many neighbouring traces together.
+const RUN_TRACES: usize = 16;
 
 #[derive(Debug)]
 pub(super) enum ExportPolicy {
@@ -71,7 +75,34 @@ impl ExportPolicy {
     }
 }
 
-/// Whether a trace is in the sample of one in `one_in`. Doubling that number leaves a subset.
-pub(super) fn is_in_sample(id: TraceId, one_in: u64) -> bool {
-    one_in == 1 || clew_model::hash::hash(SAMPLE_SEED, &id.0).is_multiple_of(one_in)
+/// Keeps each of some ascending IDs with a probability of one half, independently in each `round`.
+///
+/// Neighbours share a page, so they are kept or dropped in runs. Of two runs, exactly one is kept, which
+/// makes the size of the sample more even than a choice for each trace would.
+pub(super) fn halve_sample(ids: &mut Vec<TraceId>, round: u32) {
+    let toss = |id: &TraceId| hash(SAMPLE_SEED + u64::from(round), &id.0).is_multiple_of(2);
+    let (pairs, rest) = ids.as_chunks::<{ 2 * RUN_TRACES }>();
+    let runs = pairs
+        .iter()
+        .flat_map(|pair| &pair[usize::from(toss(&pair[0])) * RUN_TRACES..][..RUN_TRACES]);
+    *ids = runs.chain(rest.iter().filter(|id| toss(id))).copied().collect();
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    #[test]
+    fn a_sample_is_even_and_needs_few_pages() {
+        const PAGE_TRACES: u128 = 64;
+        let mut ids = Vec::from_iter((0..64_000u128).map(|at| TraceId(at.to_be_bytes())));
+        (1..=5).for_each(|round| halve_sample(&mut ids, round));
+        let numbers = || ids.iter().map(|id| u128::from_be_bytes(id.0));
+        assert!(ids.is_sorted() && ids.len().abs_diff(2_000) < 20, "{}", ids.len());
+        assert!(numbers().filter(|at| *at < 16_000).count().abs_diff(500) <= 2 * RUN_TRACES);
+        let pages = BTreeSet::from_iter(numbers().map(|at| at / PAGE_TRACES));
+        assert!(pages.len() < 150, "{} of 1,000 pages", pages.len());
+    }
 }
