@@ -60,6 +60,8 @@ def run(start, released, current=BINARY, log=print):
         for node in [second, *others]:
             upgrade.replace(node, current)
         cluster.flush()
+        wait_until(lambda: any(node.metric("clew_distributor_payloads_total") for node in cluster.nodes),
+                   "the first payload", 180)
         load.let_flow(50)
     log(f"reads {load.reads}, {load.sent} batches, longest without a complete read {load.outage:.1f} s")
     cluster.flush()
