@@ -229,7 +229,8 @@ def test_the_indexed_alternatives_of_a_slow_search_answer_alone(clew):
     with contextlib.closing(moto()) as store, contextlib.closing(FaultyStore(store.port)) as proxy:
         server = load(clew(*SETTINGS, *s3_settings(proxy.port, "/indexed")))
         server.errors_expected = True
-        wait_for_indexes(server)
+        # A block that no index has yet is read by every search, so it must not be the one that hangs.
+        wait_until(lambda: search(server, '{ span.order.id = "ord-45" }') == ([45], 1), "an index of every block")
         newest = max((block for block in blocks(server) if block["level"] > 0 and block["spans"] > 0),
                      key=lambda block: int(block["startUnixNano"]))
         restart(server)
