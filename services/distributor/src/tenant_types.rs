@@ -10,11 +10,11 @@ use clew_model::TenantId;
 use clew_runtime::Rng;
 use parking_lot::Mutex;
 
-/// One core encodes with a table at a time. This many shards take a quarter of a million spans per second,
-/// which leaves that core time to spare even if one distributor has to take them all.
+/// A table is locked while it encodes a batch, which limits it to one core. So shards are divided into
+/// stripes, each with its own table. At the recommended load, a stripe gets 250,000 spans per second.
 const SHARDS_PER_STRIPE: u32 = 24;
 
-/// So that all tables of a tenant fit into [`BYTES_MAX`].
+/// With more stripes, the tables of a single tenant could exceed [`BYTES_MAX`].
 const STRIPES_MAX: u32 = 4;
 
 /// A table that has grown to this size is replaced.
@@ -28,7 +28,7 @@ const AGE_MAX: Duration = Duration::from_secs(600);
 
 const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Which table encodes a batch. Those of different tables are encoded side by side.
+/// Identifies the table for a batch. Batches with different keys can be encoded in parallel.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct TypeTableKey {
     tenant: TenantId,

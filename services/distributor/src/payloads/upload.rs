@@ -38,7 +38,7 @@ pub(super) async fn append_through_bucket(
     append_packed(ingest, batches).await;
 }
 
-/// Divides the parts of requests into groups that can be packed side by side.
+/// Divides the parts of requests into groups that can be packed in parallel.
 fn group_by_table(requests: Vec<PendingRequest>) -> impl Iterator<Item = Vec<PendingRequest>> {
     let mut groups: BTreeMap<_, Vec<PendingRequest>> = BTreeMap::new();
     for PendingRequest { request, parts } in requests {

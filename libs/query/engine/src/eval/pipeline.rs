@@ -192,8 +192,8 @@ impl CompiledPipeline {
         matches!(*self.stages, [CompiledStage::Spansets(SpansetPlan::Filter(_))])
     }
 
-    /// A filter, and how many spans of a matching trace pass it at least, if that is more than one.
-    /// No stage adds spans, so a later `count()` is at most the number that the first filter has found.
+    /// The index of the first filter, and the minimum number of spans that must pass it for a trace to
+    /// match. No stage adds spans, so a later `count()` sets this minimum. `None` if it is below two.
     pub(crate) fn spans_min(&self) -> Option<(usize, usize)> {
         let [CompiledStage::Spansets(SpansetPlan::Filter(first)), rest @ ..] = &*self.stages else {
             return None;

@@ -13,7 +13,7 @@ pub(crate) struct RowFilter {
     pub(crate) node_count: usize,
     /// Whether log records can change the result.
     pub(crate) reads_events: bool,
-    /// Whether neither log records nor other spans can.
+    /// Whether the result depends only on the span itself, and not on log records or other spans.
     pub(crate) needs_only_span: bool,
 }
 

@@ -102,7 +102,8 @@ impl<'a, I: RowIndex> PipelineMatcher<'a, I> {
     }
 
     /// Visits whole traces in the given order, each with its spansets, whose spans are rows. `None`
-    /// means that the trace has to be decoded. Traces with too few spans to match are left out. Stops if parts of the index have to be loaded first.
+    /// means that the trace has to be decoded. Traces with too few spans to match are skipped.
+    /// Stops if parts of the index have to be loaded first.
     pub(super) fn run(
         &self,
         traces: &[CandidateTrace],
@@ -119,7 +120,7 @@ impl<'a, I: RowIndex> PipelineMatcher<'a, I> {
         Ok(())
     }
 
-    /// This spares reading the values of a grouping, which only pages may have.
+    /// Skips traces that are too small to pass a later `count()`, so that `by` need not decode them.
     fn with_enough_spans<'t>(
         &self,
         traces: &'t [CandidateTrace],
@@ -137,7 +138,7 @@ impl<'a, I: RowIndex> PipelineMatcher<'a, I> {
         Ok(traces.iter().filter(has_enough).copied().collect())
     }
 
-    /// Removes the fragments in which columns show that no span matches, although lookups could not.
+    /// Drops fragments without a matching span. If lookups are inexact, this checks the columns.
     pub(super) fn rule_out_fragments(
         &self,
         fragments: &mut Vec<CandidateTrace>,

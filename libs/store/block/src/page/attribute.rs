@@ -29,7 +29,7 @@ struct AttributeLayout {
     counts: [usize; COLUMNS.len()],
 }
 
-/// A page of which only some attributes are decoded.
+/// A partly decoded page, with the values of the requested attributes.
 #[derive(Debug)]
 pub struct AttributePage {
     rows: Range<u32>,

@@ -11,7 +11,7 @@ use crate::partial::missing::MissingSources;
 /// Differs from the seeds of shards and of downsampling, so that samples are independent of both.
 const SAMPLE_SEED: u64 = 0x5a3e_91c7_04bd_62f8;
 
-/// A sample keeps so many neighbouring traces together.
+/// Number of adjacent traces that are kept or dropped together.
 const RUN_TRACES: usize = 16;
 
 #[derive(Debug)]
@@ -75,10 +75,10 @@ impl ExportPolicy {
     }
 }
 
-/// Keeps each of some ascending IDs with a probability of one half, independently in each `round`.
+/// Drops about half of the sorted `ids`. Each `round` makes an independent choice.
 ///
-/// Neighbours share a page, so they are kept or dropped in runs. Of two runs, exactly one is kept, which
-/// makes the size of the sample more even than a choice for each trace would.
+/// Adjacent IDs are usually in the same page, so sampling them in runs reads fewer pages. One run of
+/// each pair is kept, which keeps the sample size stable. Leftover IDs are sampled one by one.
 pub(super) fn halve_sample(ids: &mut Vec<TraceId>, round: u32) {
     let toss = |id: &TraceId| hash(SAMPLE_SEED + u64::from(round), &id.0).is_multiple_of(2);
     let (pairs, rest) = ids.as_chunks::<{ 2 * RUN_TRACES }>();

@@ -1,4 +1,4 @@
-//! Reads pages as they are stored, without their columns, for those who decode only a few fields.
+//! Reads compressed pages without their columns, for callers that decode only a few fields.
 
 use bytes::Bytes;
 use clew_block::{BlockError, PageEntry};
