@@ -38,6 +38,7 @@ use crate::encoding::codec::to_u32;
 use crate::encoding::hash::table_hash;
 use crate::error::BlockError;
 use crate::format::records::RecordInterner;
+use crate::format::services::ServiceDictionaryBuilder;
 use crate::page::{AttributeSelection, ColumnarFields, SpanInterner, SpanScratch, StoredSpan};
 use crate::term::store::{TermStore, shorten_hash, widen_hash};
 use crate::term::{kind_byte, status_byte};
@@ -158,6 +159,7 @@ pub struct SpanTable {
     /// In a table of carriers, the traces that have reached their cap.
     capped_traces: BTreeMap<u32, logs::CappedTrace>,
     resources: RecordInterner<ResourceRecord>,
+    services: ServiceDictionaryBuilder,
     scopes: RecordInterner<ScopeRecord>,
     terms: TermStore,
     interner: SpanInterner,
@@ -188,6 +190,7 @@ impl SpanTable {
             with_span_parts: BTreeSet::new(),
             capped_traces: BTreeMap::new(),
             resources: RecordInterner::new(seed),
+            services: ServiceDictionaryBuilder::default(),
             scopes: RecordInterner::new(seed),
             terms: TermStore::new(seed),
             interner: SpanInterner::new(seed),
@@ -275,6 +278,9 @@ impl SpanTable {
                     BatchBody::Typed(typed) => self.interner.records(typed, at, intern),
                     BatchBody::Otlp(_) => intern(),
                 };
+                if let Some(new) = self.resources.entries().get(self.services.len()) {
+                    self.services.push(&new.record);
+                }
             }
             self.resources.add_row(resource, row);
             self.scopes.add_row(scope, row);
@@ -515,6 +521,7 @@ impl SpanTable {
             + self.trace_index.capacity() * 5
             + self.identities.capacity() * 9
             + self.resources.memory_bytes()
+            + self.services.memory_bytes()
             + self.scopes.memory_bytes()
             + self.terms.memory_bytes()
             + self.interner.memory_bytes()

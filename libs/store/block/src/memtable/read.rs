@@ -14,6 +14,7 @@ use super::{SpanTable, SpanTableTrace};
 use crate::encoding::codec::to_u32;
 use crate::encoding::hash::hash64;
 use crate::error::BlockError;
+use crate::format::services::ServiceDictionary;
 use crate::format::trace_table::TraceExtent;
 use crate::index::link_hash;
 use crate::lookup::any_field::lookup_any_field;
@@ -421,6 +422,10 @@ impl IndexSource for TableView<'_> {
             RecordKind::Resource => self.table.resources.entries().len(),
             RecordKind::Scope => self.table.scopes.entries().len(),
         })
+    }
+
+    fn service_dictionary(&self) -> Option<&ServiceDictionary> {
+        self.table.services.dictionary()
     }
 
     fn record_message(&self, kind: RecordKind, ordinal: u32) -> &[u8] {
