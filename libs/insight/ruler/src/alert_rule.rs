@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 use clew_api::alert_rules::AlertRuleReport;
 use clew_catalog::DocumentKind;
-use clew_coordinator::SharedRollups;
+use clew_coordinator::QueryBatch;
 use clew_model::TenantId;
 use clew_proto::metastore::v1::StoredDocument;
 use clew_runtime::ServiceError;
@@ -28,10 +28,11 @@ use crate::documents::ParsedDocuments;
 use crate::ruler::Ruler;
 
 /// Most rules ask the same about another service.
-fn shared_rollups(rules: &ParsedDocuments<AlertRule>) -> Arc<SharedRollups> {
+fn query_batch(rules: &ParsedDocuments<AlertRule>) -> Arc<QueryBatch> {
     let fields = [SERVICE_FIELD.to_owned()];
-    SharedRollups::new(rules.iter().filter_map(|((tenant, _), rule)| {
-        Some((tenant.clone(), Arc::clone(rule.as_ref()?.required_text(&fields)?)))
+    QueryBatch::new(rules.iter().filter_map(|((tenant, _), rule)| {
+        let rule = rule.as_ref()?;
+        Some((tenant.clone(), Arc::clone(rule.required_text(&fields)?), rule.window))
     }))
 }
 
@@ -58,10 +59,10 @@ impl Ruler {
     ) -> Result<Vec<AlertRuleReport>, ServiceError> {
         let deadline = self.deps.clock.monotonic() + self.coordinator.query_timeout() / 2;
         let (rules, mut reports) = (self.load_alert_rules().await?, Vec::new());
-        let shared = name.map_or_else(|| shared_rollups(&rules), |_| SharedRollups::new([]));
+        let batch = name.map_or_else(|| query_batch(&rules), |_| QueryBatch::new([]));
         for (key, rule) in self.alert_rules.quickest_first(&rules) {
             if key.0 == *tenant && name.is_none_or(|name| name == key.1) {
-                let state = shared.scope(Box::pin(self.update_rule(&key, &rule, deadline))).await;
+                let state = batch.scope(Box::pin(self.update_rule(&key, &rule, deadline))).await;
                 reports.push(state.to_report(&key.1, &rule));
             }
         }

@@ -24,6 +24,7 @@
 //! - `leaf_service`: serves the coordinators of other queriers.
 
 mod admin;
+mod batch;
 mod cache;
 mod config;
 mod coordinator;
@@ -55,6 +56,7 @@ pub use admin::documents::{DocumentFilter, DocumentListing};
 pub use admin::named_values::{NameDeletionResult, NameFilter};
 pub use admin::series_deletion::SeriesDeletionRequest;
 pub use admin::slos::{RecountBounds, StoredRecords};
+pub use batch::QueryBatch;
 pub use cache::{CacheBudget, CacheKind, MemoryCache};
 pub use config::{CoordinatorConfig, QueryConfig};
 pub use coordinator::QueryCoordinator;
@@ -67,7 +69,6 @@ pub use lease::TaskLease;
 pub use partial::missing::{ESTIMATED, EXPIRED, MissingSources, PartialResult, THINNED};
 pub use partial::quarantine::DamageReporter;
 pub use progress::{ProgressUpdate, SearchProgress, SeriesProgress};
-pub use queries::metrics::shared_rollups::SharedRollups;
 pub use queries::metrics::{MetricsOutput, SpanCountQuery};
 pub use queries::rollups::{PEER_LOOKBACK, TenantRollups};
 pub use queries::search::{QueryExplanation, SearchResult, SearchTimeLimit, search_metrics};

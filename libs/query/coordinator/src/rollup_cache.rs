@@ -16,6 +16,6 @@ mod tasks;
 mod writer;
 
 pub(crate) use self::checkpoints::runs::RunWriter;
-pub(crate) use self::reader::{ReservedSum, RollupReader};
+pub(crate) use self::reader::RollupReader;
 pub(crate) use self::store::RollupStore;
 pub use self::writer::RollupCacheWriter;

@@ -1,6 +1,8 @@
 //! What all queries have in common: they run once per tenant, start again if a head no longer has
 //! their cut, and report what could not be read.
 
+use std::sync::Arc;
+
 use async_trait::async_trait;
 use clew_engine::RollupPlan;
 use clew_model::{ErrorKind, TenantId, TimeRange};
@@ -8,6 +10,7 @@ use clew_runtime::ServiceError;
 use futures::FutureExt;
 use futures::stream::{self, StreamExt};
 
+use crate::batch::QueryBatch;
 use crate::coordinator::QueryCoordinator;
 use crate::error::{RESTARTS_MAX, ReadResult, is_request_error, unless_restarted};
 use crate::fanout::scope::QueryScope;
@@ -74,11 +77,11 @@ impl QueryCoordinator {
         let mut restarts = 0;
         loop {
             let snapshot = match summed.take() {
-                Some((snapshot, _)) => snapshot,
-                None => self.context.snapshots.take(tenant, read.shards()).await?,
+                Some((snapshot, _)) => Arc::new(snapshot),
+                None => self.take_snapshot(tenant, read.shards(), range, restarts > 0).await?,
             };
             if let Some(result) =
-                self.read_snapshot(read, snapshot, range, restarts == RESTARTS_MAX).await?
+                self.read_snapshot(read, &snapshot, range, restarts == RESTARTS_MAX).await?
             {
                 return Ok(result);
             }
@@ -87,16 +90,38 @@ impl QueryCoordinator {
         }
     }
 
+    /// Within a batch, this may be the snapshot of an earlier query.
+    async fn take_snapshot(
+        &self,
+        tenant: &TenantId,
+        shards: ShardSelection<'_>,
+        range: TimeRange,
+        is_restart: bool,
+    ) -> Result<Arc<TenantSnapshot>, ServiceError> {
+        let batch = QueryBatch::current().filter(|_| matches!(shards, ShardSelection::All));
+        let now = self.context.clock.monotonic();
+        let shared = batch
+            .as_ref()
+            .filter(|_| !is_restart)
+            .and_then(|batch| batch.snapshot(tenant, range, now));
+        if let Some(shared) = shared {
+            return Ok(shared);
+        }
+        let snapshot = Arc::new(self.context.snapshots.take(tenant, shards).await?);
+        batch.inspect(|batch| batch.share_snapshot(&snapshot, range, now));
+        Ok(snapshot)
+    }
+
     /// `None` if the query has to start again.
     async fn read_snapshot<R: SnapshotRead>(
         &self,
         read: &R,
-        mut snapshot: TenantSnapshot,
+        snapshot: &TenantSnapshot,
         range: TimeRange,
         last: bool,
     ) -> Result<Option<PartialResult<R::Value>>, ServiceError> {
-        let mut missing = std::mem::take(&mut snapshot.missing);
-        let scope = QueryScope::new(&self.context, &snapshot, range, last);
+        let mut missing = snapshot.missing.clone();
+        let scope = QueryScope::new(&self.context, snapshot, range, last);
         match unless_restarted(read.read(scope, &mut missing).await)? {
             Some(_) if snapshot.is_nothing_readable(&missing) => {
                 let why = missing.message().unwrap_or_default();

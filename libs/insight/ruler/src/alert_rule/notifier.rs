@@ -20,7 +20,7 @@ use serde_json::{Value, json};
 
 use super::definition::{AlertRule, NIL_LABEL};
 use super::state::{RuleState, SeriesId};
-use super::{RuleKey, shared_rollups};
+use super::{RuleKey, query_batch};
 use crate::config::RulerConfig;
 use crate::notify::alert::{AlertLabels, complete_labels};
 use crate::notify::alert_senders::{AlertSource, EvaluationGaps, FiringAlert};
@@ -76,9 +76,9 @@ async fn send_round(ruler: &Ruler, dispatcher: &mut AlertDispatcher<'_>) {
         ruler.alert_rules.documents.last()
     });
     let deadline = ruler.deps.clock.monotonic() + EVALUATION_TIME;
-    let (shared, mut updates) = (shared_rollups(&rules), Vec::new());
+    let (batch, mut updates) = (query_batch(&rules), Vec::new());
     for (key, rule) in ruler.alert_rules.quickest_first(&rules) {
-        updates.push(shared.scope(update_rule(ruler, key, rule, deadline)));
+        updates.push(batch.scope(update_rule(ruler, key, rule, deadline)));
     }
     let mut updated = futures::stream::iter(updates).buffer_unordered(CONCURRENT_RULES);
     let mut firing = BTreeMap::<TenantId, Vec<FiringAlert>>::new();
@@ -93,7 +93,7 @@ async fn send_round(ruler: &Ruler, dispatcher: &mut AlertDispatcher<'_>) {
     }
     // Their memory is not held while receivers are called.
     drop(updated);
-    drop(shared);
+    drop(batch);
     dispatcher.retain_tenants(|tenant| firing.contains_key(tenant));
     for (tenant, alerts) in firing {
         Box::pin(dispatcher.set_firing(tenant, alerts)).await;

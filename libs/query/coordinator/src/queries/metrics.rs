@@ -8,7 +8,7 @@ mod passes;
 mod recent_steps;
 mod sampling;
 pub(crate) mod scan;
-pub(crate) mod shared_rollups;
+mod shared_rollups;
 
 use async_trait::async_trait;
 use clew_block::StepGrid;

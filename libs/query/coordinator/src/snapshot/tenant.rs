@@ -12,6 +12,7 @@ use clew_model::{TenantId, TimeRange, TraceId};
 use clew_proto::query::v1::{Cut, HeadSums};
 use clew_runtime::ServiceError;
 use futures::future::join_all;
+use parking_lot::Mutex;
 
 use super::block_ref::BlockRef;
 use super::catalog_view::CatalogViewCache;
@@ -57,6 +58,8 @@ pub(crate) struct TenantSnapshot {
     gaps: Vec<DataGap>,
     /// Sources that cannot be read.
     pub(crate) missing: MissingSources,
+    /// The traces with a span that several of the sources have, by the range that was checked.
+    pub(crate) doubled_traces: Mutex<Vec<(TimeRange, SplitSet)>>,
 }
 
 /// What it takes to make a [`TenantSnapshot`].
@@ -154,6 +157,7 @@ impl TenantSnapshot {
             quarantined: Vec::new(),
             gaps: Vec::new(),
             missing: MissingSources::default(),
+            doubled_traces: Mutex::default(),
         }
     }
 

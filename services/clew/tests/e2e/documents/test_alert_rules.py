@@ -1,6 +1,9 @@
 """Alert rules fire for the series of their queries, and receivers hear of it once."""
 
+import itertools
 import json
+
+import pytest
 
 from assistant import Assistant
 from cluster import Cluster, wait_until
@@ -88,6 +91,34 @@ def test_rules_about_different_services_share_one_read(clew: Start) -> None:
     # A second read is needed if the minute changes meanwhile.
     assert 1 <= server.metric("clew_querier_blocks_total") - before <= 2
     assert evaluate(0) == {service: [count] for service, count in failures.items()}
+
+
+@pytest.mark.parametrize("is_retried", [False, True])
+def test_rules_that_share_reads_keep_their_own_windows_and_count_a_span_once(clew: Start, is_retried: bool) -> None:
+    server, windows = clew("querier.incidents.enabled=false"), {"6m": 1, "12m": 2, "20m": 3, "1h": 4}
+    hour = Hour(server)
+    for service in ("shop", "cart"):
+        roots = [hour.add(service, minute=minute, ms=100, region="eu") for minute in (57, 51, 44, 20)]
+    hour.send()
+    server.flush()
+    if not is_retried:
+        hour.spans.clear()
+    # These traces are split now, whether their first spans come again or not.
+    for root in roots:
+        hour.add("late", root)
+    hour.send()
+    queries = {
+        "counts": ('{{ resource.service.name = "{}" }} | count_over_time() > 0', 1),
+        "names": ('{{ resource.service.name = "{}" }} | sum_over_time(duration) by (name) > 0', 0.1),
+        "spans": ('{{ resource.service.name = "{}" && span.region = "eu" }} | count_over_time() > 0', 1),
+    }
+    expected = {}
+    for (kind, (query, each)), (window, spans), service in itertools.product(
+            queries.items(), windows.items(), ("shop", "cart")):
+        put(server, f"{kind}-{window}-{service}", query.format(service), window=window)
+        expected[f"{kind}-{window}-{service}"] = [pytest.approx(spans * each)]
+    rules = server.get_json("/api/alert-rules")["rules"]
+    assert {rule["name"]: [alert["value"] for alert in rule["alerts"]] for rule in rules} == expected
 
 
 def test_a_rule_has_at_most_100_alerts(server: Clew) -> None:

@@ -256,11 +256,25 @@ impl ShardQuery for MetricsScan<'_> {
         deferred: &SplitSet,
         missing: &mut MissingSources,
     ) -> ReadResult<Self::Partial> {
-        let mut split = scope.split_set(missing).await?;
-        if self.plan.is_local() && (deferred.is_empty() || !split.is_empty()) {
+        // Which spans are stored twice does not depend on the query, so a snapshot is checked once.
+        let is_plain = self.plan.is_local()
+            && !self.plan.is_empty()
+            && self.plan.log_plan().is_none()
+            && grid_range(*self.plan.grid()) == scope.range;
+        let checked = &scope.snapshot.doubled_traces;
+        let doubled =
+            checked.lock().iter().find(|(range, _)| is_plain && *range == scope.range).cloned();
+        let (is_checked, mut split) = match doubled {
+            Some((_, doubled)) => (true, doubled),
+            None => (false, scope.split_set(missing).await?),
+        };
+        if !is_checked && self.plan.is_local() && (deferred.is_empty() || !split.is_empty()) {
             let plan = self.plan.reporting_span_ids(split.ids().iter().copied());
             let mut partial = self.query_sources(scope, &plan, missing).await?;
             split = partial.take_double_counted_traces().into_iter().collect();
+            if is_plain && missing.is_empty() {
+                checked.lock().push((scope.range, split.clone()));
+            }
             if split.is_empty() && deferred.is_empty() {
                 return Ok(partial);
             }

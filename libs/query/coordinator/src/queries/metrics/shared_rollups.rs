@@ -1,68 +1,15 @@
-//! Lets a batch of metrics queries read each rollup once, if they differ only in their services. A read
-//! costs hardly more for many services than for one, because a head counts its latest traces for all.
+//! Lets the queries of a [batch](QueryBatch) read each rollup once.
 
-use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
-use clew_engine::RollupPlan;
-use clew_model::TenantId;
-use clew_rollup::{RollupSelection, ServiceSet};
-use parking_lot::Mutex;
+use clew_engine::{PartialRollup, RollupPlan};
+use clew_rollup::RollupSelection;
+use clew_runtime::memory_budget;
 
+use crate::batch::{QueryBatch, SharedRollup};
 use crate::error::{ReadError, ReadResult};
 use crate::partial::missing::MissingSources;
-use crate::rollup_cache::{ReservedSum, RollupReader};
-
-/// Further selections are read by each query, so that a batch holds only so many rollups.
-const SELECTIONS_MAX: usize = 32;
-
-tokio::task_local! {
-    static CURRENT: Arc<SharedRollups>;
-}
-
-type ReservedRollup = Arc<ReservedSum>;
-
-/// Locked while it is read, so that other queries wait for it.
-type RollupSlot = Arc<tokio::sync::Mutex<Option<ReservedRollup>>>;
-
-/// The rollups that the queries of a batch have read. A later query may lack spans that have arrived since.
-pub struct SharedRollups {
-    services: HashMap<TenantId, BTreeSet<Arc<str>>>,
-    slots: Mutex<HashMap<(TenantId, RollupSelection), RollupSlot>>,
-}
-
-impl SharedRollups {
-    /// For queries about these services.
-    pub fn new(services: impl IntoIterator<Item = (TenantId, Arc<str>)>) -> Arc<SharedRollups> {
-        let mut by_tenant = HashMap::<_, BTreeSet<_>>::new();
-        for (tenant, service) in services {
-            by_tenant.entry(tenant).or_default().insert(service);
-        }
-        Arc::new(SharedRollups { services: by_tenant, slots: Mutex::default() })
-    }
-
-    /// Runs queries as part of the batch.
-    pub async fn scope<F: Future>(self: &Arc<Self>, queries: F) -> F::Output {
-        CURRENT.scope(Arc::clone(self), queries).await
-    }
-
-    /// The selection to read in place of one, and where its rollup is kept.
-    fn slot(
-        &self,
-        tenant: &TenantId,
-        own: &RollupSelection,
-    ) -> Option<(RollupSelection, RollupSlot)> {
-        let (ServiceSet::Named(names), all) = (&own.services, self.services.get(tenant)?) else {
-            return None;
-        };
-        let services = ServiceSet::Named(all.iter().cloned().collect());
-        let key = (tenant.clone(), RollupSelection { services, ..own.clone() });
-        let mut slots = self.slots.lock();
-        let has_room = slots.len() < SELECTIONS_MAX || slots.contains_key(&key);
-        (has_room && names.iter().all(|name| all.contains(name)))
-            .then(|| (key.1.clone(), Arc::clone(slots.entry(key).or_default())))
-    }
-}
+use crate::rollup_cache::RollupReader;
 
 impl RollupReader<'_> {
     /// Like [`RollupReader::read`], but within a batch the rollup may have further services.
@@ -70,44 +17,62 @@ impl RollupReader<'_> {
         self,
         plan: &RollupPlan,
         missing: &mut MissingSources,
-    ) -> ReadResult<ReservedRollup> {
-        let found = CURRENT.try_with(|all| all.slot(&self.scope.snapshot.tenant, plan.selection()));
-        if let Ok(Some((selection, slot))) = found {
-            let mut slot = slot.lock().await;
-            if let Some(rollup) = &*slot {
-                return Ok(Arc::clone(rollup));
-            }
-            match Box::pin(self.read(&plan.with_selection(selection), missing)).await {
-                // The query alone may be within the limits.
-                Err(ReadError::Failed(_)) => {}
-                result => {
-                    let rollup = Arc::new(result?);
-                    // Every query has to report what it lacks.
-                    *slot = missing.is_empty().then(|| Arc::clone(&rollup));
-                    return Ok(rollup);
-                }
-            }
+    ) -> ReadResult<SharedRollup> {
+        // A later query would not know that the snapshot of this one has lacked a shard.
+        if let Some(batch) =
+            QueryBatch::current().filter(|_| self.scope.snapshot.missing.is_empty())
+            && let Some(rollup) = Box::pin(self.read_in_batch(&batch, plan)).await?
+        {
+            return Ok(rollup);
         }
         Ok(Arc::new(Box::pin(self.read(plan, missing)).await?))
     }
-}
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_selections_that_differ_in_known_services_share_a_rollup() {
-        let (tenant, other) = (TenantId::single(), TenantId::parse("other").unwrap());
-        let shared = SharedRollups::new(["a", "b"].map(|name| (tenant.clone(), name.into())));
-        let slot = |tenant, service: &str, minutes| {
-            let services = ServiceSet::Named(vec![service.into()]);
-            shared.slot(tenant, &RollupSelection { services, minutes, ..RollupSelection::ALL })
+    async fn read_in_batch(
+        self,
+        batch: &QueryBatch,
+        plan: &RollupPlan,
+    ) -> ReadResult<Option<SharedRollup>> {
+        let tenant = &self.scope.snapshot.tenant;
+        let (selection, wider) = batch.widen(tenant, plan.selection());
+        let Some(slot) = batch.rollup_slot(tenant, &selection) else { return Ok(None) };
+        let read = || async {
+            if let Some(wider) = wider
+                && let Some(slot) = batch.rollup_slot(tenant, &wider)
+                && let Some(whole) =
+                    slot.get_or_try_init(|| self.read_complete(plan, wider)).await?
+            {
+                return self.cut_from(Arc::clone(whole), selection).await.map(Some);
+            }
+            self.read_complete(plan, selection).await
         };
-        let (selection, first) = slot(&tenant, "a", 1..6).unwrap();
-        assert_eq!(selection.services, ServiceSet::Named(vec!["a".into(), "b".into()]));
-        assert!(Arc::ptr_eq(&first, &slot(&tenant, "b", 1..6).unwrap().1));
-        assert!(!Arc::ptr_eq(&first, &slot(&tenant, "b", 2..6).unwrap().1));
-        assert!(slot(&tenant, "c", 1..6).is_none() && slot(&other, "a", 1..6).is_none());
+        slot.get_or_try_init(read).await.cloned()
+    }
+
+    /// `None` after a failure. Each query has to report what it lacks, and alone it may be within the limits.
+    async fn read_complete(
+        self,
+        plan: &RollupPlan,
+        selection: RollupSelection,
+    ) -> ReadResult<Option<SharedRollup>> {
+        let mut missing = MissingSources::default();
+        match Box::pin(self.read(&plan.with_selection(selection), &mut missing)).await {
+            Err(ReadError::Failed(_)) => Ok(None),
+            read => Ok(missing.is_empty().then_some(Arc::new(read?))),
+        }
+    }
+
+    async fn cut_from(
+        self,
+        whole: SharedRollup,
+        selection: RollupSelection,
+    ) -> ReadResult<SharedRollup> {
+        let rollup = self.scope.context.compute(move || whole.0.rollup.select(&selection)).await?;
+        let (part, mut reservation) = (
+            PartialRollup { rollup, ..PartialRollup::default() },
+            memory_budget::new_reservation(),
+        );
+        reservation.set(part.bytes()).await?;
+        Ok(Arc::new((part, reservation)))
     }
 }
