@@ -17,6 +17,7 @@ from cluster import wait_until
 from deploy.proxy import Proxy
 from harness import Clew, Json, clean_env
 from json_requests import send
+from span_cost import is_idle
 from watch_cost import INGEST_PHASES, SHARE_MAX, SPANS, cpu_seconds
 
 EVALUATIONS = "clew_querier_alert_rule_evaluations_total"
@@ -88,6 +89,9 @@ def measure(server: Clew, compactor: Clew, sender: subprocess.Popen[bytes], base
         assert answer.status == 200, answer
     # The first evaluation has cold caches, and looks back for `for`.
     server.get_json("/api/alert-rules")
+    # The indexes and sums of the backfill would make ingest look more expensive than it is.
+    measure_evaluation(server, sender, options.rules)
+    wait_until(lambda: is_idle([compactor]) and not server.metric("clew_querier_unsummed_blocks"), "the backlog", 600)
 
     spans, before, costs = server.metric(SPANS), cpu_seconds(server) + cpu_seconds(compactor), []
     failed = server.metric(FAILED_EVALUATIONS)
