@@ -81,6 +81,8 @@ def list_unpublished(profile: str) -> dict[str, list[str]]:
     cargo_test = [*PLAIN_ENV, "cargo", "test", "--locked", f"--profile={profile}"]
     drill_size = {"DRILL_SERVICES": "1000", "DRILL_RATE": "2000", "DRILL_BACKFILL_SECONDS": "360"}
     return {
+        "reads": script("read_cost.py"),
+        "writes": script("write_cost.py"),
         "refresh": script("refresh_cost.py"),
         "long-run": script("long_run.py", MINIO),
         "watch": script("watch_cost.py"),
