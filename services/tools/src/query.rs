@@ -58,6 +58,12 @@ fn report_status(partial: &PartialNotice) -> ResultStatus {
     ResultStatus::Partial
 }
 
+fn report_hint(partial: &PartialNotice) {
+    if let Some(hint) = partial.warning() {
+        print_note(&format!("hint: {}", escape(hint)));
+    }
+}
+
 /// `None` if the query is invalid. The server then says what is wrong with it.
 pub(crate) fn is_metrics_query(query: &str) -> Option<bool> {
     clew_traceql::parse(query).ok().map(|query| matches!(query.body, QueryBody::Metrics(_)))

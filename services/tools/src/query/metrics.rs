@@ -17,7 +17,7 @@ use serde_json::Value;
 use self::compare::{SIDE_LABEL, format_comparison};
 use super::client::{QueryClient, read_as};
 use super::text::format_any_value;
-use super::{QueryCommandError, ResultStatus, is_metrics_query, report_status};
+use super::{QueryCommandError, ResultStatus, is_metrics_query, report_hint, report_status};
 use crate::cli::MetricsArgs;
 use crate::terminal::{escape, format_json, print_note};
 
@@ -63,7 +63,7 @@ pub async fn run(
         Some(table) => out.write_all(table.as_bytes())?,
     }
     out.flush()?;
-    partial.warning().into_iter().for_each(|hint| print_note(&format!("hint: {}", escape(hint))));
+    report_hint(&partial);
     Ok(report_status(&partial))
 }
 

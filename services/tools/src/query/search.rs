@@ -14,7 +14,7 @@ use serde_json::Value;
 
 use super::client::{QueryClient, read_as};
 use super::text::{format_attribute, format_duration};
-use super::{QueryCommandError, ResultStatus, is_metrics_query, report_status};
+use super::{QueryCommandError, ResultStatus, is_metrics_query, report_hint, report_status};
 use crate::cli::SearchArgs;
 use crate::terminal::{escape, format_json, print_note};
 
@@ -55,6 +55,7 @@ pub async fn run(
         cursor = next_cursor;
         let is_stuck = traces.is_empty() && searched_after_unix_nano.is_none();
         if cursor.is_none() || is_stuck || printer.count >= limit {
+            report_hint(&partial);
             break;
         }
     }

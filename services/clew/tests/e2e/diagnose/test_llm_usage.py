@@ -106,6 +106,10 @@ def test_services_attributes_and_plain_sums(server: Clew) -> None:
     assert len(server.found_ids("{} | sum(genai:tokens) = 230", limit=100)) == 61
     by_trace = server.get_json("/api/search", q="{} | sum(span.gen_ai.usage.input_tokens) > 0")
     assert "`sum(genai:inputTokens)`" in by_trace["message"] and "status" not in by_trace
+    for command, query in [("search", "{} | sum(span.gen_ai.usage.input_tokens) > 0"),
+                           ("metrics", "{} | sum_over_time(span.gen_ai.usage.input_tokens)")]:
+        done = run_clew(command, query, f"--url={server.url}", f"--tenant={server.headers['x-scope-orgid']}")
+        assert done.returncode == 0 and "hint: " in done.stderr and "genai:inputTokens" in done.stderr, done
 
     told = Assistant(server, server.headers, prefix="").call("llm_usage", trace_id=root.trace_id.hex())
     assert [(each["values"], each["tokens"]) for each in told["groups"]] == [(["large"], 120), (["small"], 110)]
