@@ -222,3 +222,36 @@ def test_a_receiver_hears_of_an_alert_once_although_the_notifier_dies(clew: Star
         assert (fired["event"], ended["event"]) == ("rule_firing", "rule_resolved")
         assert fired["headline"] == "failures: span.region=eu: 8"
         assert fired["traces"] and {link[-32:] for link in fired["traces"]} <= traces
+
+
+def test_no_rule_of_a_round_resolves_its_alert_while_a_shard_is_down(clew: Start) -> None:
+    cluster = Cluster(clew, nodes=6, settings=["metastore.shards=1"], roles=["metastore", "distributor", "querier"])
+    cluster.wait_healthy()
+    server, services = cluster.nodes[0], ("shop", "cart")
+
+    def send_spans(status: int) -> None:
+        hour = Hour(server)
+        for service in services:
+            hour.add(service, minute=57, status=status)
+        hour.send()
+
+    def all_fire(has_problem: bool) -> bool:
+        rules = server.get_json("/api/alert-rules")["rules"]
+        return [(rule["state"], "problem" in rule) for rule in rules] == [("firing", has_problem)] * 4
+
+    def put_rules(threshold: float) -> None:
+        for service, window in itertools.product(services, ("10m", "20m")):
+            query = f'{{ resource.service.name = "{service}" && status = error }} | count_over_time() > {threshold}'
+            put(server, f"{service}-{window}", query, window=window)
+
+    # The block stays readable, and has no failure.
+    send_spans(status=0)
+    cluster.flush()
+    send_spans(status=2)
+    put_rules(0)
+    wait_until(lambda: all_fire(has_problem=False), "the alerts")
+    for node in cluster.nodes[3:]:
+        node.kill9()
+    # A changed rule is evaluated at once.
+    put_rules(0.5)
+    wait_until(lambda: all_fire(has_problem=True), "alerts that say what could not be read")
