@@ -11,7 +11,9 @@ from map_traces import Traces
 PLAN, STATEMENT = 'json(span.app.order, "plan")', "pattern(span.db.query.text)"
 DOCUMENTS = {
     "alert-rules/pro": {"query": f'{{ {PLAN} = "pro" }} | count_over_time() by ({STATEMENT}) > 5', "window": "1h"},
-    "alert-rules/tokens": {"query": "{ } | sum_over_time(genai:tokens) > 1000", "window": "1h"},
+    # The calls of version 2 reach into a minute that rules do not evaluate yet.
+    "alert-rules/tokens": {"query": '{ resource.service.version = "1" } | sum_over_time(genai:tokens) > 1000',
+                           "window": "1h"},
     "boards/plans": {"panels": [{"title": "Plans", "query": f"{{ }} | rate() by ({PLAN})"}]},
 }
 
@@ -26,7 +28,7 @@ def check(node: Clew) -> None:
     assert node.get_json("/api/boards/plans")["panels"] == DOCUMENTS["boards/plans"]["panels"]
     rules = {rule["name"]: rule for rule in node.get_json("/api/alert-rules")["rules"]}
     assert {name: [(alert["labels"], alert["value"]) for alert in rule["alerts"]] for name, rule in rules.items()} == {
-        "pro": [({STATEMENT: "SELECT * FROM orders WHERE id = *"}, 8)], "tokens": [({}, 259_630)]}
+        "pro": [({STATEMENT: "SELECT * FROM orders WHERE id = *"}, 8)], "tokens": [({}, 60 * 230)]}
 
 
 def test_every_node_has_the_same_results_before_and_after_a_failover(clew: Start) -> None:
