@@ -1,7 +1,8 @@
 """Compares the CPU time of evaluating alert rules with that of ingest (docs/guides/alerts.md).
 
-After a backfilled baseline, production traffic arrives in real time. The sender is paused around each evaluation, and
-flushes are subtracted. Whatever else the server does meanwhile counts for the rules, so the result is an upper bound.
+After a backfilled baseline, production traffic arrives in real time. The sender is paused around each evaluation. One
+that overlaps a flush is left out. The first query of a head also counts its settled traces in place of the next flush,
+so that counts as ingest. Whatever else the server does meanwhile counts for the rules.
 Incident detection is off, and would otherwise warm the caches.
 """
 
@@ -25,6 +26,9 @@ FAILED_EVALUATIONS = EVALUATIONS + '{result="failed"}'
 # Rules are due 20 seconds after the end of a minute, and the notifier looks for them every ten.
 PAUSE_SECOND, DUE_SECOND = 16, 19.5
 POLL_SECONDS = 0.25
+UPLOAD_SECONDS = INGEST_PHASES + '{phase="upload"}'
+# A flush only shows when it ends, which takes at most this long.
+FLUSH_SECONDS = 8
 
 # Each `SERVICE` becomes the condition for one service. Few series pass the thresholds, as on an ordinary day.
 ROLLUP_QUERIES = [
@@ -60,22 +64,25 @@ def uses_rollups(server: Clew, query: str) -> bool:
     return "count in rollups" in answer.text
 
 
-def measure_evaluation(server: Clew, sender: subprocess.Popen[bytes], rules: int) -> float:
+def measure_evaluation(server: Clew, sender: subprocess.Popen[bytes], rules: int) -> float | None:
+    """The CPU seconds of the next round, unless a flush has run meanwhile."""
     def sample() -> tuple[float, float]:
         return server.metric(EVALUATIONS), cpu_seconds(server) - server.metric(INGEST_PHASES)
 
     time.sleep((PAUSE_SECOND - time.time()) % 60)
     sender.send_signal(signal.SIGSTOP)
     time.sleep(DUE_SECOND - PAUSE_SECOND)
-    samples, deadline = [sample()], time.monotonic() + 55
+    uploaded, samples, deadline = server.metric(UPLOAD_SECONDS), [sample()], time.monotonic() + 55
     while samples[-1][0] < samples[0][0] + rules:
         assert time.monotonic() < deadline, "the rules are not evaluated within a minute"
         time.sleep(POLL_SECONDS)
         samples.append(sample())
+    time.sleep(FLUSH_SECONDS)
+    has_flushed = server.metric(UPLOAD_SECONDS) > uploaded
     sender.send_signal(signal.SIGCONT)
     # The first rule may have begun before the last sample in which none had ended.
     waiting = [used for evaluations, used in samples if evaluations == samples[0][0]]
-    return samples[-1][1] - waiting[-2:][0]
+    return None if has_flushed else samples[-1][1] - waiting[-2:][0]
 
 
 def measure(server: Clew, compactor: Clew, sender: subprocess.Popen[bytes], base: int,
@@ -96,10 +103,12 @@ def measure(server: Clew, compactor: Clew, sender: subprocess.Popen[bytes], base
     spans, before, costs = server.metric(SPANS), cpu_seconds(server) + cpu_seconds(compactor), []
     failed = server.metric(FAILED_EVALUATIONS)
     for _ in range(options.minutes):
-        costs.append(measure_evaluation(server, sender, options.rules))
-        print(f"{costs[-1]:5.2f} CPU-s, {1_000 * costs[-1] / options.rules:.1f} ms a rule", flush=True)
-    used = cpu_seconds(server) + cpu_seconds(compactor) - before
-    ingest = (used - sum(costs)) / (server.metric(SPANS) - spans) * 60 * options.rate
+        if (cost := measure_evaluation(server, sender, options.rules)) is not None:
+            costs.append(cost)
+            print(f"{cost:5.2f} CPU-s, {1_000 * cost / options.rules:.1f} ms a rule", flush=True)
+    assert costs, "every round has overlapped a flush: raise --minutes"
+    used = cpu_seconds(server) + cpu_seconds(compactor) - before - statistics.mean(costs) * options.minutes
+    ingest = used / (server.metric(SPANS) - spans) * 60 * options.rate
 
     states = [rule["state"] for rule in server.get_json("/api/alert-rules")["rules"]]
     share = statistics.median(costs) / ingest
@@ -127,7 +136,7 @@ def main() -> None:
     parser.add_argument("--rules", type=int, default=200)
     parser.add_argument("--span-rules", type=int, default=50, help="how many of them rollups cannot answer")
     parser.add_argument("--baseline", type=int, default=15, help="minutes of traffic before the measurement")
-    parser.add_argument("--minutes", type=int, default=3, help="minutes to measure")
+    parser.add_argument("--minutes", type=int, default=8, help="minutes to measure")
     options = parser.parse_args()
     with contextlib.ExitStack() as stack:
         # Without a receiver, rules are only evaluated on request.
