@@ -2,7 +2,7 @@
 
 After a backfilled baseline, production traffic arrives in real time. The sender is paused around each evaluation. One
 that overlaps a flush is left out. The first query of a head also counts its settled traces in place of the next flush,
-so that counts as ingest. Whatever else the server does meanwhile counts for the rules.
+so that counts as ingest. Whatever else the server does beyond idling counts for the rules.
 Incident detection is off, and would otherwise warm the caches.
 """
 
@@ -13,6 +13,8 @@ import signal
 import statistics
 import subprocess
 import time
+from collections.abc import Callable
+from typing import NamedTuple
 
 from cluster import wait_until
 from deploy.proxy import Proxy
@@ -45,6 +47,13 @@ SPAN_QUERIES = [
 WINDOWS = ["5m", "10m", "5m", "15m", "5m"]
 
 
+class Sample(NamedTuple):
+    time: float
+    evaluations: float
+    # Without the phases of ingest.
+    cpu_seconds: float
+
+
 def busiest_services(server: Clew) -> list[str]:
     query = "{ } | count_over_time() by (resource.service.name) | topk(100)"
     found = server.get_json("/api/metrics/query", q=query, since="5m")["series"]
@@ -66,23 +75,27 @@ def uses_rollups(server: Clew, query: str) -> bool:
 
 def measure_evaluation(server: Clew, sender: subprocess.Popen[bytes], rules: int) -> float | None:
     """The CPU seconds of the next round, unless a flush has run meanwhile."""
-    def sample() -> tuple[float, float]:
-        return server.metric(EVALUATIONS), cpu_seconds(server) - server.metric(INGEST_PHASES)
+    def sample() -> Sample:
+        return Sample(time.monotonic(), server.metric(EVALUATIONS), cpu_seconds(server) - server.metric(INGEST_PHASES))
+
+    def poll(is_done: Callable[[Sample], bool]) -> Sample:
+        while not is_done(last := sample()):
+            assert last.time < first.time + 55, "the rules are not evaluated within a minute"
+            time.sleep(POLL_SECONDS)
+        return last
 
     time.sleep((PAUSE_SECOND - time.time()) % 60)
     sender.send_signal(signal.SIGSTOP)
     time.sleep(DUE_SECOND - PAUSE_SECOND)
-    uploaded, samples, deadline = server.metric(UPLOAD_SECONDS), [sample()], time.monotonic() + 55
-    while samples[-1][0] < samples[0][0] + rules:
-        assert time.monotonic() < deadline, "the rules are not evaluated within a minute"
-        time.sleep(POLL_SECONDS)
-        samples.append(sample())
-    time.sleep(FLUSH_SECONDS)
+    uploaded, first = server.metric(UPLOAD_SECONDS), sample()
+    evaluated = poll(lambda now: now.evaluations >= first.evaluations + rules)
+    rested = poll(lambda now: now.time >= evaluated.time + FLUSH_SECONDS)
     has_flushed = server.metric(UPLOAD_SECONDS) > uploaded
     sender.send_signal(signal.SIGCONT)
-    # The first rule may have begun before the last sample in which none had ended.
-    waiting = [used for evaluations, used in samples if evaluations == samples[0][0]]
-    return None if has_flushed else samples[-1][1] - waiting[-2:][0]
+    # The start of a round does not show, so the wait for it is measured too. An idle server has a cost of its own.
+    idle_cores = (rested.cpu_seconds - evaluated.cpu_seconds) / (rested.time - evaluated.time)
+    cost = evaluated.cpu_seconds - first.cpu_seconds - idle_cores * (evaluated.time - first.time)
+    return None if has_flushed else cost
 
 
 def measure(server: Clew, compactor: Clew, sender: subprocess.Popen[bytes], base: int,
