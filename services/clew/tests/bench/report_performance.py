@@ -37,6 +37,9 @@ LIVE_REQUESTS = {
     "service map": "service map",
 }
 
+# The pages name the commit of each of these parts beside its figures.
+DATED_APART = ("clickhouse", "zones")
+
 # These are always shown. Any other query is shown if Clew loses it.
 COMPARED_QUERIES = [
     "trace by ID", "unique value", "Drilldown's first screen", "scan of two attributes", "many results", "top 10 users",
@@ -103,6 +106,7 @@ def comparison_figures(comparison: Figures) -> dict[str, str]:
     lost = [name for name, query in queries.items() if query["clew_ms"] > query["clickhouse_ms"]]
     shown = {name: queries[name] for name in COMPARED_QUERIES + lost}
     return {
+        "clickhouse-commit": comparison["commit"],
         "clickhouse-version": ".".join(comparison["clickhouse_version"].split(".")[:2]),
         "clickhouse-load": table(["", "ClickHouse", "Clew", "ratio"], [
             comparison_row("insert, CPU seconds per million spans", *inserts),
@@ -134,7 +138,7 @@ def performance_figures(results: Figures) -> dict[str, str]:
     one, live, hours = parts["one-node"], parts["live"], parts["two-hours"]
     latencies, pages = live["latencies"], hours["pages"]["1 h"]
     return comparison_figures(parts["clickhouse"]) | shard_figures(parts["shards"]) | {
-        "commit": " and ".join(sorted({part["commit"] for name, part in parts.items() if name != "zones"})),
+        "commit": " and ".join(sorted({part["commit"] for name, part in parts.items() if name not in DATED_APART})),
         "machine": results["machine"],
         "span-cost": span_cost_table(parts),
         "node-rate": number(one["spans per second"]),
