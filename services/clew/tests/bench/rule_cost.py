@@ -29,8 +29,8 @@ FAILED_EVALUATIONS = EVALUATIONS + '{result="failed"}'
 PAUSE_SECOND, DUE_SECOND = 16, 19.5
 POLL_SECONDS = 0.25
 UPLOAD_SECONDS = INGEST_PHASES + '{phase="upload"}'
-# A flush only shows when it ends, which takes at most this long.
-FLUSH_SECONDS = 8
+# How long the server is watched after a round. If it uses more cores than this, it is not idle.
+REST_SECONDS, IDLE_CORES_MAX = 8, 0.1
 
 # Each `SERVICE` becomes the condition for one service. Few series pass the thresholds, as on an ordinary day.
 ROLLUP_QUERIES = [
@@ -89,13 +89,13 @@ def measure_evaluation(server: Clew, sender: subprocess.Popen[bytes], rules: int
     time.sleep(DUE_SECOND - PAUSE_SECOND)
     uploaded, first = server.metric(UPLOAD_SECONDS), sample()
     evaluated = poll(lambda now: now.evaluations >= first.evaluations + rules)
-    rested = poll(lambda now: now.time >= evaluated.time + FLUSH_SECONDS)
+    rested = poll(lambda now: now.time >= evaluated.time + REST_SECONDS)
     has_flushed = server.metric(UPLOAD_SECONDS) > uploaded
     sender.send_signal(signal.SIGCONT)
     # The start of a round does not show, so the wait for it is measured too. An idle server has a cost of its own.
     idle_cores = (rested.cpu_seconds - evaluated.cpu_seconds) / (rested.time - evaluated.time)
     cost = evaluated.cpu_seconds - first.cpu_seconds - idle_cores * (evaluated.time - first.time)
-    return None if has_flushed else cost
+    return None if has_flushed or idle_cores > IDLE_CORES_MAX else cost
 
 
 def measure(server: Clew, compactor: Clew, sender: subprocess.Popen[bytes], base: int,
