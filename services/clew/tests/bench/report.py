@@ -130,9 +130,11 @@ def source_commit() -> str:
 
 
 def describe_machine() -> str:
-    model = re.search(r"^model name\s*: (.*)$", Path("/proc/cpuinfo").read_text(), re.MULTILINE)
+    """Virtual machines give processors of very different speed one name, so the numbers of the model are added."""
+    fields = dict(re.findall(r"^(.+?)[ \t]*: (.*)$", Path("/proc/cpuinfo").read_text(), re.MULTILINE))
+    numbers = [f"{name} {fields[name]}" for name in ("cpu family", "model", "CPU part") if name in fields]
     gibibytes = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE") / 2**30
-    processor = model[1] if model else os.uname().machine
+    processor = f"{fields.get('model name', os.uname().machine)} ({', '.join(numbers)})"
     return f"{processor}, {len(os.sched_getaffinity(0))} cores, {gibibytes:.0f} GiB"
 
 
