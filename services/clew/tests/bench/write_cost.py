@@ -12,12 +12,14 @@ import json
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
+from http.client import HTTPConnection
 from typing import Any
+from urllib.parse import urlsplit
 
 from opentelemetry.proto.collector.logs.v1.logs_service_pb2 import ExportLogsServiceRequest
 from opentelemetry.proto.collector.trace.v1.trace_service_pb2 import ExportTraceServiceRequest
 
-from harness import Clew, free_ports, http, run_checked
+from harness import Clew, free_ports, run_checked
 from production_traffic import send_backdated
 from watch_cost import cpu_seconds
 
@@ -68,9 +70,19 @@ def to_logs(body: bytes) -> bytes:
 
 
 def post_all(url: str, headers: dict[str, str], bodies: list[bytes]) -> None:
+    """Each sender keeps its connection, as exporters do."""
+    address = urlsplit(url)
+
+    def post_share(sender: int) -> None:
+        with contextlib.closing(HTTPConnection(address.netloc)) as connection:
+            for body in bodies[sender::SENDERS]:
+                connection.request("POST", address.path, body, headers)
+                response = connection.getresponse()
+                text = response.read()
+                assert response.status < 300, (response.status, text)
+
     with ThreadPoolExecutor(SENDERS) as pool:
-        for answer in pool.map(lambda body: http("POST", url, body, headers), bodies):
-            assert answer.status < 300, answer
+        list(pool.map(post_share, range(SENDERS)))
 
 
 def list_ways(traces: list[bytes], lines: list[bytes], per_request: int,
