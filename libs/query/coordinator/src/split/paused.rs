@@ -35,9 +35,12 @@ const LOCAL_BUDGET: ListingBudget = ListingBudget { blocks: 32, traces: 200_000 
 /// With more blocks to list than this, it pays to ask the value indexes first.
 const FEW_BLOCKS: usize = 8;
 
-/// The most fragments without a root that are listed, and the same for a local query.
+/// The most fragments without a near root that are looked up, and the same for a local query.
 const ROOTLESS_MAX: usize = 16_384;
 const LOCAL_ROOTLESS_MAX: usize = 1_024;
+
+/// Every ordinary split trace has a fragment without a root, too. Up to this many are listed in addition.
+const SPLIT_TRACES_MAX: u64 = 1 << 17;
 
 /// The most traces that are looked up in trace indexes, unless a search asks for more results.
 const LOOK_UPS_MAX: usize = 256;
@@ -302,8 +305,7 @@ impl PauseSearch<'_> {
             if has_root { &mut with_root } else { &mut rootless }.insert(id, period);
         }
         if !query.is_local || self.is_small_tenant {
-            let listed = self.list_rootless(from_since).await?;
-            rootless.extend(self.without_near_root(listed).await?);
+            rootless.extend(self.list_rootless(from_since).await?);
         } else {
             self.is_cut = true;
         }
@@ -331,21 +333,32 @@ impl PauseSearch<'_> {
         listed.map(|period| scope.snapshot.blocks_in(period)).unwrap_or_default()
     }
 
+    /// The traces with a fragment whose root is not near.
     async fn list_rootless(
         &mut self,
         period: TimeRange,
     ) -> ReadResult<BTreeMap<TraceId, TimeRange>> {
         let blocks = self.blocks_to_list(period);
-        let limit = match self.query.is_local {
-            true => LOCAL_ROOTLESS_MAX,
-            false => ROOTLESS_MAX.max(self.query.limit),
+        let (kept_max, marks) = match self.query.is_local {
+            true => (LOCAL_ROOTLESS_MAX, 0),
+            false => (ROOTLESS_MAX.max(self.query.limit), self.count_marks(&blocks)),
         };
+        let limit = kept_max.saturating_add(marks);
         let query = ExtentsLeafQuery::Rootless { since: period.start, limit };
         let lists = self.scope.query_leaves(&blocks, &query, &mut self.unreadable).await?;
         self.is_cut |= lists.iter().any(|list| list.extents.len() > limit);
         let traces = join_extents(lists.into_iter().flat_map(|list| list.extents));
         let periods = traces.into_iter().map(|(id, known)| (id, known.period)).collect();
-        Ok(self.keep_first(periods, limit))
+        let listed = self.keep_first(periods, limit);
+        let distant = self.without_near_root(listed).await?;
+        Ok(self.keep_first(distant, kept_max))
+    }
+
+    /// The number of split traces in some blocks and the heads, as far as they may be listed.
+    fn count_marks(&self, blocks: &[BlockRef]) -> usize {
+        let heads = self.scope.snapshot.head_split_ids.values().map(|ids| ids.ids().len() as u64);
+        let marks: u64 = blocks.iter().map(|block| block.block.splits).chain(heads).sum();
+        usize::try_from(marks.min(SPLIT_TRACES_MAX)).unwrap_or(0)
     }
 
     /// Leaves out the ordinary split traces.

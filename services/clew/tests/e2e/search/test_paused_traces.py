@@ -122,3 +122,19 @@ def test_beyond_the_budget_a_search_says_so(clew):
     response = server.search('{ any.customer.id = "c-7" }', **window)
     assert response["status"] == "PARTIAL" and "pause" in response["message"], response
     assert "status" not in server.search("{}", **window)
+
+
+def test_ordinary_split_traces_do_not_use_up_the_budget(clew):
+    server, now = clew(*SETTINGS), int(time.time())
+    send_root(server, now - 3 * HOUR)
+    server.flush()
+    for ids in ((CHILD, ROOT), (ROOT,)):
+        for first in range(1, 17_000, 1_000):
+            parts = [span(number.to_bytes(16, "big"), *ids, start=(now - 600) * SECOND)
+                     for number in range(first, first + 1_000)]
+            assert Ledger(server).send(request(parts))
+        server.flush()
+    send_job(server, now - 60)
+    response = server.search('{ any.customer.id = "c-7" && status = error }', start=now - HOUR, end=now)
+    assert "status" not in response, response
+    assert [trace["traceID"].zfill(32) for trace in response["traces"]] == [PAUSED.hex()]
