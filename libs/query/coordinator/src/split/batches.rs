@@ -35,8 +35,11 @@ impl TraceBatch {
         projection: Option<&Arc<Projection>>,
     ) -> impl Iterator<Item = TraceBatch> {
         let len = if projection.is_some() { PROJECTED_BATCH_IDS } else { FETCH_BATCH_IDS };
-        ids.chunks(len)
-            .map(move |ids| TraceBatch { ids: ids.to_vec(), projection: projection.cloned() })
+        ids.chunks(len).map(move |ids| {
+            let mut ids = ids.to_vec();
+            ids.sort_unstable();
+            TraceBatch { ids, projection: projection.cloned() }
+        })
     }
 }
 

@@ -208,8 +208,8 @@ impl SplitCandidateQueue {
         self.waiting.last().map(|(key, _)| UnixNanos(!key))
     }
 
-    /// The next traces that can get into `merged`, the results so far, in ascending order of their
-    /// IDs. Empty if there are none.
+    /// The next traces that can get into `merged`, the results so far. Empty if there are none. They
+    /// are ordered by rank, the best last, so that neighbours usually share their blocks.
     pub fn next_batch(&mut self, merged: &SearchResponse, plan: &SearchPlan) -> Vec<TraceId> {
         let threshold = threshold_rank(merged, plan);
         let mut ids = Vec::new();
@@ -220,7 +220,7 @@ impl SplitCandidateQueue {
             ids.push(id);
         }
         self.batch = self.batch.saturating_mul(BATCH_GROWTH);
-        ids.sort_unstable();
+        ids.reverse();
         ids
     }
 }
