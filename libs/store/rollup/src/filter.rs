@@ -33,6 +33,11 @@ enum FieldKnowledge<'a> {
     Unknown,
 }
 
+/// Names are truncated between two characters, so a few bytes may be missing up to the limit.
+const fn is_truncated(text: &str) -> bool {
+    text.len() + 4 > TEXT_BYTES_MAX
+}
+
 impl RollupSeries {
     /// The value that all spans of this series have in a field, or `None` if the rollup does not know
     /// it exactly. An absent attribute is [`Static::Nil`].
@@ -54,8 +59,6 @@ impl RollupSeries {
         };
         let text =
             |text: &'_ std::sync::Arc<str>| FieldKnowledge::Exact(Static::String(text.clone()));
-        // Names are truncated between two characters, so a few bytes may be missing up to the limit.
-        let is_truncated = |text: &str| text.len() + 4 > TEXT_BYTES_MAX;
         match field {
             ScopedField::Attribute(AttributeScope::Resource, key)
                 if [SERVICE_NAME, SERVICE_NAMESPACE].contains(&&**key) =>
@@ -144,6 +147,7 @@ pub struct MatchCount {
 pub struct RollupFilter {
     root: FilterTerm,
     fields: Vec<FieldRef>,
+    services: ServiceSet,
 }
 
 #[derive(Debug, Clone)]
@@ -156,7 +160,8 @@ enum FilterTerm {
 
 impl RollupFilter {
     pub fn new(expr: &FieldExpr) -> RollupFilter {
-        RollupFilter { root: FilterTerm::new(expr), fields: expr.fields() }
+        let root = FilterTerm::new(expr);
+        RollupFilter { services: root.services(), root, fields: expr.fields() }
     }
 
     /// Whether rollups with these options have all fields of the filter.
@@ -178,14 +183,18 @@ impl RollupFilter {
 
     /// The services whose spans can match.
     pub fn services(&self) -> ServiceSet {
-        self.root.services()
+        self.services.clone()
     }
 
     /// Whether all spans of a series match, or none. `None` if that differs between them, or is
     /// unknown.
     pub fn matches(&self, series: &RollupSeries) -> Option<bool> {
-        match series.family() {
-            SeriesFamily::Operations => self.root.evaluate(series, None),
+        // Alert rules share a rollup, so most of its series are of the services of other rules.
+        let is_other =
+            |name: &str| !name.is_empty() && !is_truncated(name) && !self.services.contains(name);
+        match series {
+            RollupSeries::Operation { service, .. } if is_other(&service.name) => Some(false),
+            _ if series.family() == SeriesFamily::Operations => self.root.evaluate(series, None),
             _ => Some(false),
         }
     }
