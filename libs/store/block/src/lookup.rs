@@ -128,13 +128,12 @@ fn probe_terms(
     let has_texts = texts.is_some();
     let mut found = texts.unwrap_or_else(|| LookupResult::from_exact(RowSet::new()));
     for probe in probes.iter().filter(|probe| !has_texts || probe.pattern.is_some()) {
-        source.visit_terms(key, Some(probe), &mut |term| {
-            if probe.matches(term.value) {
-                source.add_rows(&term.address, &mut found.rows)?;
-                found.exact &= probe.exact;
-            }
-            Ok(ControlFlow::Continue(()))
+        let rows = source.term_rows(key, Some(probe), &mut |term| {
+            let is_match = probe.matches(term.value);
+            found.exact &= probe.exact || !is_match;
+            is_match
         })?;
+        found.rows.unite(rows);
         if !has_texts {
             probe_rare(source, key, probe, &mut found)?;
         }
@@ -256,6 +255,10 @@ fn lookup_intrinsic(
         (Intrinsic::TraceId, ValuePredicate::Equals(Static::String(text))) => {
             Ok(lookup_trace_id(source, text))
         }
+        (Intrinsic::SpanId, ValuePredicate::Equals(Static::String(text))) => {
+            let rows = parse_span_id(text).map(|id| source.rows_with_span_id(id));
+            Ok(LookupResult::from_superset(rows.unwrap_or_default()))
+        }
         (Intrinsic::LinkTraceId, ValuePredicate::Equals(Static::String(text))) => {
             Ok(lookup_links(source, text).unwrap_or_else(|| inexact_all_rows(source)))
         }
@@ -372,14 +375,31 @@ fn lookup_nested_set_parent(
 
 fn lookup_trace_id(source: &impl IndexSource, text: &str) -> LookupResult {
     let mut rows = RowSet::new();
-    // Leading zeros do not count, so more than 32 digits can still be an ID.
-    let digits = text.trim_start_matches('0');
-    if let Ok(id) = TraceId::parse_padded(if digits.is_empty() { "0" } else { digits })
-        && let Some(trace) = source.find_trace(&id)
-    {
+    if let Some(trace) = parse_id(text).and_then(|id| source.find_trace(&id)) {
         source.add_trace_rows(trace, &mut rows);
     }
     LookupResult::from_superset(rows)
+}
+
+/// Leading zeros do not count, so more than 32 digits can still be an ID.
+fn parse_id(text: &str) -> Option<TraceId> {
+    let digits = text.trim_start_matches('0');
+    TraceId::parse_padded(if digits.is_empty() { "0" } else { digits }).ok()
+}
+
+fn parse_span_id(text: &str) -> Option<[u8; 8]> {
+    u64::try_from(u128::from_be_bytes(parse_id(text)?.0)).ok().map(u64::to_be_bytes)
+}
+
+/// The ID that a condition asks a span to have. `None` for other conditions.
+pub(crate) fn wanted_span_id(condition: &FieldCondition) -> Option<[u8; 8]> {
+    match (&condition.field, &condition.test) {
+        (
+            ScopedField::Intrinsic(Intrinsic::SpanId),
+            ValuePredicate::Equals(Static::String(text)),
+        ) => parse_span_id(text),
+        _ => None,
+    }
 }
 
 /// The rows that may have a link to a trace. The index only supports IDs in lower-case hexadecimal;

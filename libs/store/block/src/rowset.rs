@@ -3,3 +3,4 @@
 pub(crate) mod bitmap;
 pub(crate) mod row_set;
 pub(crate) mod segments;
+pub(crate) mod union;

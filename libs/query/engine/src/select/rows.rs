@@ -221,7 +221,7 @@ fn is_scan(part: &Prefilter) -> bool {
     matches!(
         part,
         Prefilter::Condition(FieldCondition {
-            field: ScopedField::Intrinsic(Intrinsic::Duration),
+            field: ScopedField::Intrinsic(Intrinsic::Duration | Intrinsic::SpanId),
             ..
         }) | Prefilter::AnyField(_)
     )

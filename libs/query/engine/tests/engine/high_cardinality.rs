@@ -128,6 +128,28 @@ async fn a_trace_with_too_few_spans_for_a_group_is_not_decoded() {
 }
 
 #[tokio::test]
+async fn a_span_id_is_found_however_it_is_written() {
+    let (engine, sources) = sources(table(|number| number)).await;
+    let in_one_trace = format!("trace:id = `{}` && span:id = `0a0a0a0a0a0a0a0a`", "03".repeat(16));
+    for source in sources {
+        for (filter, traces) in [
+            ("span:id = `0a0a0a0a0a0a0a0a`", TRACES),
+            ("span:id = `A0A0A0A0A0A0A0A`", TRACES),
+            ("span:id = `0a0a0a0a0a0a0a0a` && kind = server", TRACES),
+            ("span:id = `0a0a0a0a0a0a0a0a` && kind = client", 0),
+            ("span:id = `10a0a0a0a0a0a0a0a`", 0),
+            ("span:id = `text`", 0),
+            (&in_one_trace, 1),
+        ] {
+            let plan = plan(&format!("{{ {filter} }}"), 100);
+            let response =
+                complete(engine.search(std::slice::from_ref(&source), &plan).await.unwrap());
+            assert_eq!(response.traces.len(), usize::from(traces), "{filter}");
+        }
+    }
+}
+
+#[tokio::test]
 async fn only_split_traces_with_a_span_id_are_gathered_for_it() {
     let (engine, sources) = sources(table(|number| number)).await;
     let ids = Vec::from_iter((1..=TRACES).map(|trace| TraceId([trace; 16])));

@@ -11,7 +11,7 @@ use crate::columns::{CallColumn, ColumnChunk, ParentLocation};
 use crate::encoding::bitpacking::PackedColumn;
 use crate::index::LoadedIndexParts;
 use crate::page::PageDirectory;
-use crate::rowset::row_set::count_below;
+use crate::rowset::row_set::{RowSet, count_below};
 
 /// A column is unpacked as a whole if at least one in this many of its values is read.
 const UNPACKED_SHARE: usize = 4;
@@ -207,6 +207,12 @@ impl<'a> BlockColumns<'a> {
             (low..=high).contains(quantized) && (![low, high].contains(quantized) || exactly())
         };
         rows.iter().zip(durations).filter(is_inside).map(|(row, _)| *row).collect()
+    }
+
+    /// Those of the ascending rows whose span has an ID.
+    pub(crate) fn filter_by_span_id(&self, rows: impl Iterator<Item = u32>, id: [u8; 8]) -> RowSet {
+        let mut chunk = self.chunks();
+        rows.filter(|row| chunk(*row).and_then(|chunk| chunk.span_id(*row)) == Some(id)).collect()
     }
 
     /// Ordinals of the resources of ascending rows.

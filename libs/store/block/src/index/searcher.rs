@@ -27,7 +27,7 @@ use crate::lookup::source::{
     IndexSource, IndexedTraceInfo, PostingsAddress, RecordKind, TermSource,
 };
 use crate::lookup::tags::{self, TagName, TagValueSink, TagValuesEnd};
-use crate::lookup::{FILTERED_SHARE, duration_bounds, lookup, row_values};
+use crate::lookup::{FILTERED_SHARE, duration_bounds, lookup, row_values, wanted_span_id};
 use crate::page::{BlockRecords, PageDirectory};
 use crate::rowset::row_set::{LookupResult, RowSet, ValueRows};
 use crate::term::{KeyScope, STRING_BYTES_MAX, code, intrinsic};
@@ -186,6 +186,10 @@ impl BlockSearcher {
         if rows.len() > u64::from(self.row_count() / FILTERED_SHARE) {
             return None;
         }
+        if let Some(id) = wanted_span_id(condition) {
+            *rows = self.columns().filter_by_span_id(rows.iter(), id);
+            return Some(false);
+        }
         let (shortest, longest, exact) = duration_bounds(condition)?;
         *rows = RowSet::from_ascending(
             &self.columns().filter_by_duration(&rows.to_vec(), &(shortest..=longest)),
@@ -343,17 +347,11 @@ impl IndexSource for BlockSearcher {
 
     fn key_rows(&self, key: u32) -> Result<RowSet, BlockError> {
         let Some(entry) = self.keys.get(key) else { return Ok(RowSet::new()) };
-        let mut rows = RowSet::new();
         if entry.postings.is_empty() {
-            self.visit_terms(key, None, &mut |term| {
-                if let PostingsAddress::Postings(address, count) = &term.address {
-                    self.add_postings(address, *count, &mut rows)?;
-                }
-                Ok(ControlFlow::Continue(()))
-            })?;
-        } else {
-            self.add_postings(&entry.postings, entry.rows, &mut rows)?;
+            return self.term_rows(key, None, &mut |_| true);
         }
+        let mut rows = RowSet::new();
+        self.add_postings(&entry.postings, entry.rows, &mut rows)?;
         Ok(rows)
     }
 
@@ -374,12 +372,7 @@ impl IndexSource for BlockSearcher {
 
     fn record_rows(&self, kind: RecordKind, ordinal: u32) -> Result<RowSet, BlockError> {
         let probe = scalar_probe(code::ORDINAL, &ordinal.to_be_bytes());
-        let mut rows = RowSet::new();
-        self.visit_terms(record_key(kind), Some(&probe), &mut |term| {
-            self.add_rows(&term.address, &mut rows)?;
-            Ok(ControlFlow::Continue(()))
-        })?;
-        Ok(rows)
+        self.term_rows(record_key(kind), Some(&probe), &mut |_| true)
     }
 
     fn visit_record_rows(
@@ -406,6 +399,10 @@ impl IndexSource for BlockSearcher {
     fn rows_by_duration(&self, shortest: u64, longest: u64) -> RowSet {
         let all = Vec::from_iter(0..self.row_count());
         RowSet::from_ascending(&self.columns().filter_by_duration(&all, &(shortest..=longest)))
+    }
+
+    fn rows_with_span_id(&self, id: [u8; 8]) -> RowSet {
+        self.columns().filter_by_span_id(0..self.row_count(), id)
     }
 
     fn retain_roots(&self, rows: &mut RowSet) {

@@ -3,8 +3,6 @@
 //! Every key is probed, even if parts of the index turn out to be missing, so that one pass
 //! discovers all of them and they are read together.
 
-use std::ops::ControlFlow;
-
 use clew_model::otlp::KeyValueView;
 use clew_model::otlp::view::{ScopeView, resource_attributes};
 use clew_model::wire::WireError;
@@ -128,9 +126,7 @@ fn compound_rows(source: &impl IndexSource, key: u32) -> Result<RowSet, BlockErr
     let mut rows = RowSet::new();
     for code in elements.map(|code| code | code::ARRAY).into_iter().chain([code::PRESENT]) {
         let probe = TermProbe::new(code, ProbeValues::ALL, true);
-        source.visit_terms(key, Some(&probe), &mut |term| {
-            source.add_rows(&term.address, &mut rows).map(ControlFlow::Continue)
-        })?;
+        rows.unite(source.term_rows(key, Some(&probe), &mut |_| true)?);
     }
     Ok(rows)
 }

@@ -14,6 +14,7 @@ use super::probe::{ProbePlan, plan_probes};
 use super::source::{IndexSource, RecordKind};
 use crate::error::BlockError;
 use crate::rowset::row_set::{LookupResult, RowSet};
+use crate::rowset::union::RowUnion;
 use crate::term::{code, text_term, value_terms, with_bytes};
 
 /// Above this many records, filling one bitmap is cheaper than a union per record.
@@ -182,15 +183,9 @@ pub(super) fn candidate_rows(
     } else if ordinals.len() == source.record_count(kind) as usize {
         rows.insert_range(0..source.row_limit());
     } else {
-        let mut bits = vec![0; source.row_limit().div_ceil(8) as usize];
-        source.visit_record_rows(kind, &ordinals, &mut |_, rows| {
-            rows.for_each(|row| {
-                if let Some(byte) = bits.get_mut(row as usize / 8) {
-                    *byte |= 1 << (row % 8);
-                }
-            });
-        })?;
-        rows = RowSet(roaring::RoaringBitmap::from_lsb0_bytes(0, &bits));
+        let mut union = RowUnion::new(source.row_limit());
+        source.visit_record_rows(kind, &ordinals, &mut |_, rows| union.add(rows))?;
+        rows = union.into_set();
     }
     Ok(LookupResult { rows, exact: candidates.iter().all(|of| of.1 == RecordMatch::Yes) })
 }

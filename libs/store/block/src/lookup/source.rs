@@ -10,6 +10,7 @@ use super::probe::TermProbe;
 use crate::error::BlockError;
 use crate::format::services::ServiceDictionary;
 use crate::rowset::row_set::{LookupResult, RowSet, ValueRows};
+use crate::rowset::union::RowUnion;
 use crate::term::KeyScope;
 use crate::text::TextPattern;
 
@@ -127,6 +128,30 @@ pub(crate) trait IndexSource: TermSource {
     /// Adds the rows of a term to `rows`.
     fn add_rows(&self, address: &PostingsAddress, rows: &mut RowSet) -> Result<(), BlockError>;
 
+    /// The rows of the [visited](TermSource::visit_terms) terms that are wanted.
+    fn term_rows(
+        &self,
+        key: u32,
+        probe: Option<&TermProbe>,
+        is_wanted: &mut dyn FnMut(&TermRef<'_>) -> bool,
+    ) -> Result<RowSet, BlockError> {
+        let mut addresses = Vec::new();
+        self.visit_terms(key, probe, &mut |term| {
+            addresses.extend(is_wanted(term).then(|| term.address.clone()));
+            Ok(ControlFlow::Continue(()))
+        })?;
+        if let [_, _, ..] = &*addresses {
+            let mut union = RowUnion::new(self.row_limit());
+            for address in &addresses {
+                self.visit_rows(address, &mut |rows| union.add(rows))?;
+            }
+            return Ok(union.into_set());
+        }
+        let mut rows = RowSet::new();
+        addresses.iter().try_for_each(|only| self.add_rows(only, &mut rows))?;
+        Ok(rows)
+    }
+
     /// Adds the rows that may have a rare string, which is one without a term. Returns whether the
     /// result is exact.
     fn add_rare_text(&self, key: u32, text: &[u8], rows: &mut RowSet) -> Result<bool, BlockError>;
@@ -177,6 +202,9 @@ pub(crate) trait IndexSource: TermSource {
 
     /// The rows whose span lasts at least `shortest` and at most `longest` nanoseconds.
     fn rows_by_duration(&self, shortest: u64, longest: u64) -> RowSet;
+
+    /// Span IDs have no terms, so this passes over all rows.
+    fn rows_with_span_id(&self, id: [u8; 8]) -> RowSet;
 
     /// Retains the true roots among rows without a parent ID. A server span that shares its ID with
     /// a client span is that span's child.

@@ -22,10 +22,11 @@ use crate::lookup::records::lookup_resources;
 use crate::lookup::source::{IndexSource, IndexedTraceInfo, PostingsAddress, RecordKind};
 use crate::lookup::stored_terms::StoredTerms;
 use crate::lookup::tags::{self, TagName, TagValueSink, TagValuesEnd};
-use crate::lookup::{FILTERED_SHARE, duration_bounds, lookup};
+use crate::lookup::{FILTERED_SHARE, duration_bounds, lookup, wanted_span_id};
 use crate::page::AttributeSelection;
 use crate::rowset::bitmap::RowBitmap;
 use crate::rowset::row_set::{LookupResult, RowSet, ValueRows};
+use crate::rowset::union::RowUnion;
 use crate::term::KeyScope;
 use crate::term::extract::visit_texts;
 use crate::term::store::{KeyEntry, TermStore};
@@ -81,6 +82,12 @@ impl SpanTable {
     pub fn filter(&self, condition: &FieldCondition, rows: &mut RowSet) -> Option<bool> {
         if rows.len() > u64::from(self.row_count() / FILTERED_SHARE) {
             return None;
+        }
+        if let Some(id) = wanted_span_id(condition) {
+            let has_id =
+                |row: &u32| self.rows.get(*row as usize).is_some_and(|it| it.span_id == id);
+            *rows = rows.iter().filter(has_id).collect();
+            return Some(false);
         }
         let (shortest, longest, exact) = duration_bounds(condition)?;
         let passes = |row: &u32| {
@@ -405,16 +412,14 @@ impl IndexSource for TableView<'_> {
         if key.rows == self.table.row_count() {
             return Ok(RowSet::from_range(0..self.rows_max));
         }
-        let mut rows: Vec<u32> = Vec::with_capacity(key.rows as usize);
+        let mut union = RowUnion::new(self.row_limit());
         for &ordinal in &key.terms {
-            rows.extend_from_slice(&terms.term(ordinal).postings.rows(self.rows_max));
+            terms.term(ordinal).postings.visit(self.rows_max, |rows| union.add(rows));
         }
         for rare in [&key.rare_texts, &key.rare_ints, &key.rare_floats] {
-            rows.extend(rare.below(self.rows_max).map(|(row, _)| row));
+            rare.below(self.rows_max).for_each(|(row, _)| union.insert(row));
         }
-        rows.sort_unstable();
-        rows.dedup();
-        Ok(RowSet::from_ascending(&rows))
+        Ok(union.into_set())
     }
 
     fn record_count(&self, kind: RecordKind) -> u32 {
@@ -458,6 +463,11 @@ impl IndexSource for TableView<'_> {
             .filter(|(_, nanos)| (shortest..=longest).contains(*nanos))
             .map(|(at, _)| at)
             .collect()
+    }
+
+    fn rows_with_span_id(&self, id: [u8; 8]) -> RowSet {
+        let rows = (0..self.rows_max).zip(&self.table.rows);
+        rows.filter(|(_, row)| row.span_id == id).map(|(at, _)| at).collect()
     }
 
     fn retain_roots(&self, rows: &mut RowSet) {

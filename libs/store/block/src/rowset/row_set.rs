@@ -71,6 +71,11 @@ impl RowSet {
         self.0 |= &other.0;
     }
 
+    /// The same without copying them.
+    pub(crate) fn unite(&mut self, other: RowSet) {
+        self.0 |= other.0;
+    }
+
     /// Removes the rows of `other`.
     pub fn subtract(&mut self, other: &RowSet) {
         self.0 -= &other.0;

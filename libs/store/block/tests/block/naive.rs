@@ -132,6 +132,7 @@ fn intrinsic_values(
         Intrinsic::RootService => {
             trace.root_service.as_ref().map_or(Some(Vec::new()), |name| string_values(name))
         }
+        Intrinsic::SpanId => string_values(&clew_model::id::to_hex(span.span_id)),
         Intrinsic::TraceId => string_values(&trace.id.to_string()),
         Intrinsic::NestedSetParent if span.parent().is_none() => one(Static::Int(-1)),
         // Anything but negative.
