@@ -19,7 +19,7 @@ use clew_model::semconv::SERVICE_VERSION;
 use clew_model::time::{DAY_MINUTES, HOUR_MINUTES};
 use clew_rollup::{
     FamilySet, Minute, Rollup, RollupSelection, SHORT_STEP_MINUTES, SeriesFamily, ServiceIdentity,
-    ServiceScope, ServiceSet,
+    ServiceScope, ServiceSet, service_hash,
 };
 use clew_runtime::ServiceError;
 use clew_runtime::memory_budget::{self, MemoryReservation};
@@ -221,6 +221,22 @@ fn version_selection(services: ServiceSet) -> RollupSelection {
     RollupSelection { services, dimensions, ..select_counts(SeriesFamily::Operations) }
 }
 
+/// `None` for a few services, whose releases are compared together.
+fn divide_services(services: ServiceSet) -> Option<Vec<ServiceSet>> {
+    let ServiceSet::Named(mut names) = services else {
+        let part = |at| services.subdivide(at, PARTITIONS_GROWTH);
+        return Some((0..PARTITIONS_GROWTH).map(part).collect());
+    };
+    if names.len() <= SERVICES_AT_ONCE {
+        return None;
+    }
+    // Stored rollups are in this order, so each part reads only some of their chunks.
+    names.sort_by_cached_key(|name| (service_hash(name), Arc::clone(name)));
+    names.dedup();
+    let parts = names.chunks(names.len().div_ceil(PARTITIONS_GROWTH as usize));
+    Some(parts.map(|names| ServiceSet::Named(names.to_vec())).collect())
+}
+
 /// Reads what is needed for one timeline.
 struct ChangeReader<'a> {
     reader: TenantReader<'a>,
@@ -285,13 +301,11 @@ impl<'a> ChangeReader<'a> {
     ) -> Result<T, ServiceError> {
         let (mut result, mut pending) = (T::default(), vec![(selection.services.clone(), 1)]);
         while let Some((services, parts)) = pending.pop() {
-            let can_divide = parts < PARTITIONS_MAX && !matches!(services, ServiceSet::Named(_));
             let part = RollupSelection { services: services.clone(), ..selection.clone() };
             let (rollups, _reservations) = match Box::pin(self.read(part, scope)).await {
-                Err(error) if memory_budget::is_too_large(&error) && can_divide => {
-                    let part =
-                        |at| (services.subdivide(at, PARTITIONS_GROWTH), parts * PARTITIONS_GROWTH);
-                    pending.extend((0..PARTITIONS_GROWTH).map(part));
+                Err(error) if memory_budget::is_too_large(&error) && parts < PARTITIONS_MAX => {
+                    let smaller = divide_services(services).ok_or(error)?.into_iter();
+                    pending.extend(smaller.map(|part| (part, parts * PARTITIONS_GROWTH)));
                     continue;
                 }
                 read => read?,
@@ -491,5 +505,23 @@ impl<'a> ChangeReader<'a> {
         }
         compared.sort_by_key(|(release, _)| std::cmp::Reverse(release.minutes.start));
         Ok(compared)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn many_named_services_are_divided_so_that_each_is_read_once() {
+        let names = |count: usize| Vec::from_iter((0..count).map(|at| Arc::from(format!("s{at}"))));
+        assert_eq!(divide_services(ServiceSet::Named(names(SERVICES_AT_ONCE))), None);
+        for all in [ServiceSet::Named([names(501), names(9)].concat()), ServiceSet::All] {
+            let parts = divide_services(all).unwrap();
+            assert_eq!(parts.len(), PARTITIONS_GROWTH as usize);
+            for name in names(501) {
+                assert_eq!(parts.iter().filter(|part| part.contains(&name)).count(), 1);
+            }
+        }
     }
 }
