@@ -117,8 +117,10 @@ impl SpanSource for BlockSource {
         let index = self.borrow_index().await?;
         let verified = self.verify_conditions(&index, selection, selection.limit).await?;
         let (selection, deleted) = (Arc::clone(selection), Arc::clone(&self.block.deleted));
+        let is_in_range = self.info.overlaps(selection.range);
         let chosen = move |index: &BlockSearcher| {
-            select(&BlockIndex::verified(index, &verified, &deleted), &selection)
+            let index = BlockIndex::verified(index, &verified, &deleted).with_overlap(is_in_range);
+            select(&index, &selection)
         };
         self.look_up(&index, chosen).await
     }

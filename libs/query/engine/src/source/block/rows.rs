@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use clew_block::{BlockError, BlockSearcher, LookupResult, ParentLocation, RowColumns, RowSet};
 use clew_model::TraceId;
-use clew_traceql::plan::{AnyFieldCondition, FieldCondition, Prefilter};
+use clew_traceql::plan::{AnyFieldCondition, FieldCondition, Intrinsic, Prefilter, ScopedField};
 
 use super::verified::VerifiedRowsCache;
 use crate::eval::structure::SpanParent;
@@ -20,12 +20,14 @@ pub(super) struct BlockIndex<'a> {
     known: Option<&'a VerifiedRowsCache>,
     /// Deleted traces, which must stay hidden, in ascending order.
     deleted: &'a [TraceId],
+    /// Outside of the range of a query, only the fragments of a few split traces matter.
+    is_in_range: bool,
 }
 
 impl<'a> BlockIndex<'a> {
     /// The index as it is stored, including deleted traces.
     pub(super) const fn stored(index: &'a BlockSearcher) -> BlockIndex<'a> {
-        BlockIndex { index, known: None, deleted: &[] }
+        BlockIndex { index, known: None, deleted: &[], is_in_range: true }
     }
 
     pub(super) const fn verified(
@@ -33,7 +35,11 @@ impl<'a> BlockIndex<'a> {
         known: &'a VerifiedRowsCache,
         deleted: &'a [TraceId],
     ) -> BlockIndex<'a> {
-        BlockIndex { index, known: Some(known), deleted }
+        BlockIndex { index, known: Some(known), deleted, is_in_range: true }
+    }
+
+    pub(super) const fn with_overlap(self, is_in_range: bool) -> BlockIndex<'a> {
+        BlockIndex { is_in_range, ..self }
     }
 
     fn is_deleted(&self, id: &TraceId) -> bool {
@@ -43,6 +49,13 @@ impl<'a> BlockIndex<'a> {
 
 impl RowIndex for BlockIndex<'_> {
     fn lookup(&self, condition: &FieldCondition) -> Result<LookupResult, BlockError> {
+        // This lookup would read the columns of every page.
+        if !self.is_in_range && condition.field == ScopedField::Intrinsic(Intrinsic::SpanId) {
+            return Ok(LookupResult {
+                rows: RowSet::from_range(0..self.row_count()),
+                exact: false,
+            });
+        }
         match self.known {
             Some(known) => known.lookup(self.index, condition),
             None => self.index.lookup(condition),
