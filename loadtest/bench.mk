@@ -30,7 +30,7 @@ FIRST_SEED ?= 0
 # Without PARTS, the published parts run. Only some parts need servers, a browser, Alertmanager or ClickHouse.
 ASKED_PARTS = $(or $(PARTS),published)
 REPORT_TOOLS = $(if $(filter-out weeks false-alarms pieces,$(ASKED_PARTS)),$(SERVER_BUILD)) \
-  $(if $(filter published two-hours refresh,$(ASKED_PARTS)),browser) $(if $(filter incident-drill,$(PARTS)),deploy-tools)
+  $(if $(filter published two-hours reads refresh,$(ASKED_PARTS)),browser) $(if $(filter incident-drill,$(PARTS)),deploy-tools)
 
 .PHONY: bench-report
 bench-report: test-system $(REPORT_TOOLS) ## Measure the figures of the manual, or the parts listed in loadtest/README.md (PARTS="shards fleet")

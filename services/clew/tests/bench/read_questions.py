@@ -5,12 +5,19 @@ import urllib.parse
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from harness import Clew, http, run_clew
+from harness import Clew, assert_ok, http, run_clew
+from page_visits import PAGES, visit
 
 TIMEOUT = 300
 SERVICE = "resource.service.name"
 CHECKOUT, FAILED, HAS_STATEMENT = f'{SERVICE} = "checkout"', "status = error", "span.db.statement != nil"
 IS_POST = '{ span.http.request.method = "POST" }'
+
+BOARD = {"panels": [
+    {"title": "Failures by service", "query": f"{{ {FAILED} }} | rate() by ({SERVICE}) | topk(10)"},
+    {"title": "p99 by route", "query": f"{{ {CHECKOUT} }} | quantile_over_time(duration, .99) by (span.http.route)"},
+    {"title": "Slow statements", "query": f"{{ {HAS_STATEMENT} && duration > 1s }}"},
+]}
 
 # Asks, and returns why the response is incomplete, or an empty text.
 Question = Callable[[], str]
@@ -63,15 +70,26 @@ class Questions:
 
         return ask
 
-    def example(self, attribute: str) -> str:
+    def page(self, path: str) -> Question:
+        def ask() -> str:
+            requests = visit(self.server, [path], self.start, self.end)[path]
+            return "; ".join(f"{request.path.partition('?')[0]}: {request.partial or request.status}"
+                             for request in requests if request.partial or request.status != 200)
+
+        return ask
+
+    def example(self, field: str, condition: str = "true") -> str:
         """A value of the last minutes."""
-        found = self.server.search(f"{{ span.{attribute} != nil }} | select(span.{attribute})", start=self.end - 120,
+        found = self.server.search(f"{{ {field} != nil && {condition} }} | select({field})", start=self.end - 120,
                                    end=self.end, limit=1)
         shown = found["traces"][0]["spanSet"]["spans"][0]["attributes"]
-        return next(of["value"]["stringValue"] for of in shown if of["key"] == attribute)
+        return next(of["value"]["stringValue"] for of in shown if of["key"] == field.partition(".")[2])
 
     def all(self) -> dict[str, Question]:
-        user, order = self.example("user.id"), self.example("order.id")
+        user, order = self.example("span.user.id"), self.example("span.order.id")
+        version = self.example("resource.service.version", CHECKOUT)
+        assert_ok(http("PUT", f"{self.server.url}/api/boards/team", json.dumps(BOARD).encode(),
+                       {"Content-Type": "application/json"}), "the board")
         searches = {
             "one user": f'{{ span.user.id = "{user}" }}',
             "an order by its start": f'{{ span.order.id =~ "{order[:-2]}.*" }}',
@@ -114,12 +132,16 @@ class Questions:
             "API: operation tree": self.api("operation-tree", service="checkout", compare="true"),
             "API: preview of an alert rule": fetch(f"{self.server.url}/api/alert-rule-preview", window="5m",
                                                    query=f"{IS_POST} | count_over_time() by ({SERVICE}) > 50000"),
+            "API: release check": self.api("release-check", service="checkout", version=version),
             "export: errors as CSV": self.api("export", q=f"{{ {FAILED} }}", format="csv"),
             "export: one service as Parquet": self.api("export", q=f"{{ {CHECKOUT} }}", format="parquet"),
             "command: search": self.command("search", "service:checkout status:error"),
             "command: metrics": self.command("metrics", f"{{ {FAILED} }} | rate() by ({SERVICE}) | topk(10)"),
+            "command: errors of a service": self.command("errors", "--service=checkout"),
+            "command: tokens by service": self.command("llm-usage", "--by=service"),
             "MCP: search for an order": self.tool("search_traces", query=order),
-            "MCP: service health": self.tool("service_health"),
+            **{f"MCP: {name}": self.tool(name) for name in ("changes", "error_groups", "service_health")},
+            **{f"UI: {path or 'home'}": self.page(path) for path in [*PAGES, "alerts", "boards/team"]},
             "Jaeger: an absent tag": fetch(f"{self.jaeger_url}/api/traces", tags='{"order.id": "none"}', **jaeger),
             "Zipkin: dependencies": fetch(f"{self.zipkin_url}/api/v2/dependencies", **zipkin),
         }
