@@ -29,11 +29,14 @@ FILTERS = {
 
 @pytest.mark.parametrize("shape", FILTERS)
 def test_a_long_list_of_negations_takes_little_memory(clew, shape):
-    server = clew("read_memory_max=256MiB")
+    # A search that is short of time returns what it has, and these take long on a busy machine.
+    server = clew("read_memory_max=256MiB", "querier.query_timeout=5m")
     spans = [span(b"t" * 16, bytes([number]) * 8, bytes([number - 1]) * 8, a="x", b=1, c="y")
              for number in range(1, 11)]
     assert Ledger(server).send(request(spans))
     server.flush()
     before = server.peak_bytes()
-    assert server.found_ids(f"{{{FILTERS[shape]}}}") == [(b"t" * 16).hex()]
+    response = server.search(f"{{{FILTERS[shape]}}}", timeout=300)
+    assert "status" not in response, response
+    assert [trace["traceID"] for trace in response["traces"]] == [(b"t" * 16).hex()]
     assert server.peak_bytes() - before < 100 << 20
