@@ -391,7 +391,7 @@ fn parse_span_id(text: &str) -> Option<[u8; 8]> {
     u64::try_from(u128::from_be_bytes(parse_id(text)?.0)).ok().map(u64::to_be_bytes)
 }
 
-/// The ID that a condition asks a span to have. `None` for other conditions.
+/// The ID in a condition of the form `span:id = "…"`. `None` for other conditions and invalid IDs.
 pub(crate) fn wanted_span_id(condition: &FieldCondition) -> Option<[u8; 8]> {
     match (&condition.field, &condition.test) {
         (

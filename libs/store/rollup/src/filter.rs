@@ -33,7 +33,7 @@ enum FieldKnowledge<'a> {
     Unknown,
 }
 
-/// Names are truncated between two characters, so a few bytes may be missing up to the limit.
+/// Names are cut at a character boundary, so a truncated name may be a few bytes shorter than the limit.
 const fn is_truncated(text: &str) -> bool {
     text.len() + 4 > TEXT_BYTES_MAX
 }

@@ -39,7 +39,8 @@ const FEW_BLOCKS: usize = 8;
 const ROOTLESS_MAX: usize = 16_384;
 const LOCAL_ROOTLESS_MAX: usize = 1_024;
 
-/// Every ordinary split trace has a fragment without a root, too. Up to this many are listed in addition.
+/// Ordinary split traces also have fragments without a root. Each raises the limit of the listing by one,
+/// up to this many.
 const SPLIT_TRACES_MAX: u64 = 1 << 17;
 
 /// The most traces that are looked up in trace indexes, unless a search asks for more results.
@@ -354,7 +355,7 @@ impl PauseSearch<'_> {
         Ok(self.keep_first(distant, kept_max))
     }
 
-    /// The number of split traces in some blocks and the heads, as far as they may be listed.
+    /// The number of split traces in some blocks and the heads, capped at [`SPLIT_TRACES_MAX`].
     fn count_marks(&self, blocks: &[BlockRef]) -> usize {
         let heads = self.scope.snapshot.head_split_ids.values().map(|ids| ids.ids().len() as u64);
         let marks: u64 = blocks.iter().map(|block| block.block.splits).chain(heads).sum();

@@ -209,7 +209,7 @@ impl SplitCandidateQueue {
     }
 
     /// The next traces that can get into `merged`, the results so far. Empty if there are none. They
-    /// are ordered by rank, the best last, so that neighbours usually share their blocks.
+    /// are ordered by rank, the best last. If results are sorted by time, a batch then touches few blocks.
     pub fn next_batch(&mut self, merged: &SearchResponse, plan: &SearchPlan) -> Vec<TraceId> {
         let threshold = threshold_rank(merged, plan);
         let mut ids = Vec::new();

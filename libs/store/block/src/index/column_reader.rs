@@ -209,7 +209,7 @@ impl<'a> BlockColumns<'a> {
         rows.iter().zip(durations).filter(is_inside).map(|(row, _)| *row).collect()
     }
 
-    /// Those of the ascending rows whose span has an ID.
+    /// The rows whose span ID is `id`. `rows` must be in ascending order.
     pub(crate) fn filter_by_span_id(&self, rows: impl Iterator<Item = u32>, id: [u8; 8]) -> RowSet {
         let mut chunk = self.chunks();
         rows.filter(|row| chunk(*row).and_then(|chunk| chunk.span_id(*row)) == Some(id)).collect()

@@ -128,7 +128,7 @@ pub(crate) trait IndexSource: TermSource {
     /// Adds the rows of a term to `rows`.
     fn add_rows(&self, address: &PostingsAddress, rows: &mut RowSet) -> Result<(), BlockError>;
 
-    /// The rows of the [visited](TermSource::visit_terms) terms that are wanted.
+    /// The union of the posting lists of the terms that are in the probe's range and pass `is_wanted`.
     fn term_rows(
         &self,
         key: u32,
