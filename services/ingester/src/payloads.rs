@@ -19,7 +19,7 @@ use tokio::sync::watch;
 use self::fence::{NeededPayloads, PayloadFence};
 use self::proposed::ProposedBatches;
 pub use self::read::PayloadError;
-pub(crate) use self::read::read_batches;
+pub(crate) use self::read::{read_batches, read_payload};
 
 /// A batch as it is stored in a payload.
 #[derive(Debug, Clone)]

@@ -28,7 +28,7 @@ use crate::IngesterError;
 use crate::append::IncomingBatch;
 use crate::hosting::HostedShards;
 use crate::metrics::IngesterMetrics;
-use crate::payloads::{PayloadError, ReferencedBatch, read_batches};
+use crate::payloads::{PayloadError, ReferencedBatch, read_batches, read_payload};
 use crate::read::HeadSources;
 use crate::shard::Shard;
 use crate::type_epoch::NO_EPOCH;
@@ -97,8 +97,9 @@ impl ShardServer {
         let mut read = match references.first() {
             None => Ok(Vec::new()),
             Some(first) => {
+                let read_once = |key, references| read_payload(&self.bucket, key, references);
                 let read =
-                    self.clock.timeout(timeout, Box::pin(read_batches(&self.bucket, &references)));
+                    self.clock.timeout(timeout, Box::pin(read_batches(&references, read_once)));
                 read.await.unwrap_or_else(|| Err(PayloadError::timed_out(first)))
             }
         }

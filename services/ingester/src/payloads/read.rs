@@ -31,40 +31,39 @@ impl PayloadError {
     }
 }
 
-/// The bytes of each reference, in their order. Neighbours in a payload share a request.
-pub(crate) async fn read_batches(
-    bucket: &Bucket,
+/// The bytes of each reference, in their order. `read` gets all references to one payload at a time.
+pub(crate) async fn read_batches<E, F: Future<Output = Result<Vec<Bytes>, E>>>(
     references: &[PayloadReference],
-) -> Result<Vec<Bytes>, PayloadError> {
+    read: impl Fn(PayloadKey, Vec<PayloadReference>) -> F,
+) -> Result<Vec<Bytes>, E> {
     let mut positions: BTreeMap<PayloadKey, Vec<usize>> = BTreeMap::new();
     for (at, reference) in references.iter().enumerate() {
         positions.entry(payload_key(reference)).or_default().push(at);
     }
     let mut reads = Vec::new();
     for (key, positions) in positions {
-        reads.push(read_payload(bucket, key, positions, references));
+        let batches = read(key, positions.iter().map(|at| references[*at]).collect());
+        reads.push(async move { Ok(positions.into_iter().zip(batches.await?)) });
     }
     let mut reads = stream::iter(reads).buffer_unordered(PAYLOADS_AT_ONCE);
     let mut batches = vec![Bytes::new(); references.len()];
     while let Some(read) = reads.try_next().await? {
-        read.into_iter().for_each(|(at, bytes)| batches[at] = bytes);
+        read.for_each(|(at, bytes)| batches[at] = bytes);
     }
     Ok(batches)
 }
 
-/// Reads the `references` at some `positions`, which all name the payload `key`.
-async fn read_payload(
+/// Reads `references`, which all name the payload `key`. Neighbours share a request.
+pub(crate) async fn read_payload(
     bucket: &Bucket,
     key: PayloadKey,
-    positions: Vec<usize>,
-    references: &[PayloadReference],
-) -> Result<Vec<(usize, Bytes)>, PayloadError> {
-    let wanted = || positions.iter().map(|at| &references[*at]);
-    let ranges = Vec::from_iter(wanted().map(|it| it.offset..it.offset.saturating_add(it.length)));
-    let batches = Box::pin(bucket.get_ranges(&key.to_string(), &ranges)).await;
+    references: Vec<PayloadReference>,
+) -> Result<Vec<Bytes>, PayloadError> {
+    let ranges = references.iter().map(|it| it.offset..it.offset.saturating_add(it.length));
+    let batches = Box::pin(bucket.get_ranges(&key.to_string(), &Vec::from_iter(ranges))).await;
     let batches = batches.map_err(|error| PayloadError { key, cause: error.to_string() })?;
-    if wanted().zip(&batches).any(|(reference, bytes)| hash(0, bytes) != reference.checksum) {
+    if references.iter().zip(&batches).any(|(it, bytes)| hash(0, bytes) != it.checksum) {
         return Err(PayloadError { key, cause: "its checksum is wrong".to_owned() });
     }
-    Ok(positions.into_iter().zip(batches).collect())
+    Ok(batches)
 }

@@ -1,16 +1,18 @@
 //! Puts the batches that log entries refer to into these entries, so that the head reads one kind.
 
+use std::convert::Infallible;
 use std::pin::pin;
 use std::time::Duration;
 
 use bytes::Bytes;
+use clew_catalog::PayloadKey;
 use clew_model::inject_bug;
 use clew_proto::shard::v1::PayloadReference;
 use clew_raft::CommittedEntry;
 use clew_runtime::Backoff;
 use prost::Message as _;
 
-use super::{PayloadError, PayloadWait, read_batches};
+use super::{PayloadError, PayloadWait, read_batches, read_payload};
 use crate::shard::{CONSUME_BYTES_MAX, Shard};
 
 /// Entries with about this many references are resolved at once. A healthy bucket serves them well
@@ -81,27 +83,33 @@ impl Shard {
     async fn read_until_done(&self, references: &[PayloadReference]) -> Vec<Bytes> {
         let Some(first) = references.first() else { return Vec::new() };
         self.payloads.wait.send_replace(PayloadWait::Reading);
-        let (clock, mut failures) = (&self.deps.clock, 0);
+        let read_one = |key, references| self.read_payload_until_done(key, references);
+        let mut read = pin!(read_batches(references, read_one));
         loop {
-            let mut read = pin!(read_batches(&self.bucket, references));
-            let result = loop {
-                match clock.timeout(PATIENCE, &mut read).await {
-                    Some(result) => break result,
-                    None => self.report_stall(PayloadError::timed_out(first)),
-                }
-            };
-            match result {
-                Ok(batches) => {
-                    self.end_payload_wait();
-                    return batches;
-                }
+            if let Some(Ok(batches)) = self.deps.clock.timeout(PATIENCE, &mut read).await {
+                self.end_payload_wait();
+                return batches;
+            }
+            let cause = self.payloads.stall();
+            self.report_stall(cause.unwrap_or_else(|| PayloadError::timed_out(first)));
+        }
+    }
+
+    /// Each payload has its own retries. If one failure repeated all reads, a bucket that fails a
+    /// share of its requests would hardly ever serve hundreds of them in a row.
+    async fn read_payload_until_done(
+        &self,
+        key: PayloadKey,
+        references: Vec<PayloadReference>,
+    ) -> Result<Vec<Bytes>, Infallible> {
+        let mut failures = 0;
+        loop {
+            match read_payload(&self.bucket, key, references.clone()).await {
+                Ok(batches) => return Ok(batches),
                 Err(error) => self.report_stall(error),
             }
-            inject_bug!("bug::skip_payload", {
-                self.end_payload_wait();
-                return Vec::new();
-            });
-            clock.sleep(BACKOFF.delay(failures)).await;
+            inject_bug!("bug::skip_payload", { return Ok(Vec::new()) });
+            self.deps.clock.sleep(BACKOFF.delay(failures)).await;
             failures = failures.saturating_add(1);
         }
     }

@@ -1,6 +1,7 @@
 """Batches that go through the bucket are as safe as those in the log."""
 
 import contextlib
+import itertools
 
 import pytest
 
@@ -97,6 +98,26 @@ def test_a_new_leader_waits_for_a_payload_and_takes_new_spans(clew, cause):
         path.write_bytes(content)
     when_complete(ledger.verify_many)
     assert server.metric("clew_ingester_damaged_batches_total") == 0
+
+
+def test_a_new_leader_catches_up_although_every_third_read_of_a_payload_fails(clew, store):
+    server = clew(*THROUGH_BUCKET, "metastore.shards=1", *s3_settings(store.port, "/clew"))
+    server.errors_expected = True
+    ledger = Ledger(server)
+    for _ in range(10):
+        send_through_bucket(server, ledger)
+    server.kill9()
+    reads = itertools.count()
+
+    def fail_every_third(request):
+        is_read = request.command == "GET" and "/payloads/" in request.path
+        return b"<Error><Code>BadRequest</Code></Error>" if is_read and next(reads) % 3 == 0 else None
+
+    store.rejects = fail_every_third
+    server.start()
+    ledger.connect()
+    when_complete(ledger.verify_many)
+    assert 15 <= next(reads) < 40
 
 
 def test_payloads_stay_until_their_flush_and_fsck_knows_them(clew):
