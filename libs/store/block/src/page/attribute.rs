@@ -6,7 +6,7 @@ use clew_traceql::value::Static;
 use hashbrown::HashMap;
 
 use super::BlockRecords;
-use super::fields::{FieldSelection, PageFields};
+use super::fields::{FieldProjection, FieldSelection, PageFields};
 use super::read_values::FieldValues;
 use super::row_shapes::RowShapes;
 use super::shapes::{FieldEncoding, SpanShapes};
@@ -42,17 +42,30 @@ impl AttributePage {
     ///
     /// # Errors
     /// [`BlockError::Corrupt`] when they are not what the directory describes.
-    pub fn decode<'a>(
+    pub fn decode(
         packed: &[u8],
         entry: &PageEntry,
         records: &BlockRecords,
-        attributes: impl Iterator<Item = &'a StoredAttribute>,
+        fields: &FieldProjection,
     ) -> Result<AttributePage, BlockError> {
-        let fields = attributes.flat_map(|attribute| column_fields(attribute, &records.shapes));
-        let fields = Vec::from_iter(fields.flatten());
         let PageFields { shapes, columns, .. } =
-            PageFields::read(packed, entry, records, FieldSelection::Fields(&fields))?;
+            PageFields::read(packed, entry, records, FieldSelection::Fields(fields))?;
         Ok(AttributePage { rows: entry.first_row..entry.first_row + entry.rows, shapes, columns })
+    }
+}
+
+impl FieldProjection {
+    /// The fields of some attributes, for [`AttributePage`]s with so many `rows` together.
+    ///
+    /// # Errors
+    /// [`BlockError::Corrupt`] when the value dictionary is malformed.
+    pub fn of_attributes<'a>(
+        attributes: impl Iterator<Item = &'a StoredAttribute>,
+        records: &BlockRecords,
+        rows: u64,
+    ) -> Result<FieldProjection, BlockError> {
+        let fields = attributes.flat_map(|attribute| column_fields(attribute, &records.shapes));
+        FieldProjection::new(fields.flatten(), records, rows)
     }
 }
 

@@ -6,13 +6,20 @@ use clew_model::TraceId;
 use super::assemble::{PageTraceRows, missing_value_error};
 use super::read_values::{FieldValues, IntColumnReader, StreamReaders, StringColumnReader};
 use super::row_shapes::RowShapes;
-use super::shapes::{ColumnType, FieldEncoding};
-use super::typed_columns::TypedRows;
+use super::shapes::{ColumnType, FieldEncoding, ShapeField};
+use super::type_projection::TypeProjection;
+use super::typed_columns::{TypeSource, TypedRows};
 use super::{BlockRecords, PAGE};
-use crate::encoding::codec::{Decompressor, SectionReader, verify_checksum};
+use crate::encoding::codec::{Decompressor, SectionReader, to_u32, verify_checksum};
 use crate::error::BlockError;
 use crate::format::footer::FormatVersion;
 use crate::format::page_entry::PageEntry;
+
+/// A read parses all types of a block at once if it has at least this many rows for each.
+const ROWS_PER_TYPE_MIN: u64 = 2;
+
+/// If the types of a block have more fields than this together, each page parses its own.
+const BLOCK_STEPS_MAX: usize = 4 << 20;
 
 /// The content of a page, without what the columns section has.
 pub(super) struct PageFields {
@@ -29,11 +36,41 @@ pub(super) struct PageFields {
 #[derive(Debug, Clone, Copy)]
 pub(super) enum FieldSelection<'a> {
     All,
-    /// The fields with these ordinals.
-    Fields(&'a [u32]),
+    Fields(&'a FieldProjection),
     /// From format 4 on, only those that are not in the value dictionary, and then without their rows. Raw
     /// fields are read in full.
     OwnValues,
+}
+
+/// Some fields of a block, prepared for reading them from many pages.
+#[derive(Debug)]
+pub struct FieldProjection {
+    /// An entry for each field.
+    wanted: Vec<bool>,
+    /// All types of the block, if that is less work than parsing those of each page.
+    types: Option<TypeProjection>,
+}
+
+impl FieldProjection {
+    /// `rows` is the number of rows in the pages that will be read.
+    pub(super) fn new(
+        fields: impl Iterator<Item = u32>,
+        records: &BlockRecords,
+        rows: u64,
+    ) -> Result<FieldProjection, BlockError> {
+        records.require_resources()?;
+        let mut wanted = vec![false; records.shapes.fields().len()];
+        fields.for_each(|field| wanted[field as usize] = true);
+        let count = to_u32(records.values.open()?.types.len());
+        let types = (rows >= ROWS_PER_TYPE_MIN * u64::from(count.max(1)))
+            .then(|| TypeProjection::new(0..count, records, &wanted, BLOCK_STEPS_MAX).ok());
+        Ok(FieldProjection { wanted, types: types.flatten() })
+    }
+
+    /// The approximate memory use in bytes.
+    pub fn memory_bytes(&self) -> usize {
+        self.wanted.len() + self.types.as_ref().map_or(0, TypeProjection::memory_bytes)
+    }
 }
 
 impl PageFields {
@@ -58,27 +95,29 @@ impl PageFields {
         let mut from = StreamReaders::new(PAGE, &codes, &text, &plain);
         let traces = read_traces(&mut from, entry)?;
         let definitions = records.shapes.fields();
-        let mut is_wanted = Vec::from_iter(definitions.iter().map(|field| match selection {
-            FieldSelection::All => true,
-            FieldSelection::Fields(_) => false,
-            FieldSelection::OwnValues => field.encoding == FieldEncoding::Raw,
-        }));
-        let fields = match selection {
-            FieldSelection::Fields(wanted) => {
-                wanted.iter().for_each(|field| is_wanted[*field as usize] = true);
-                wanted.iter().max().map_or(0, |last| *last as usize + 1)
+        let is_own_wanted = |field: &ShapeField| {
+            matches!(selection, FieldSelection::All) || field.encoding == FieldEncoding::Raw
+        };
+        let own_wanted;
+        let (fields, types) = match selection {
+            FieldSelection::Fields(FieldProjection { wanted, types }) => (
+                wanted.iter().rposition(|is_wanted| *is_wanted).map_or(0, |last| last + 1),
+                types.as_ref().map_or(TypeSource::Page(wanted), TypeSource::Block),
+            ),
+            FieldSelection::All | FieldSelection::OwnValues => {
+                own_wanted = Vec::from_iter(definitions.iter().map(is_own_wanted));
+                (definitions.len(), TypeSource::Page(&own_wanted))
             }
-            FieldSelection::All | FieldSelection::OwnValues => definitions.len(),
         };
         let (shapes, scopes, columns) = if entry.version >= FormatVersion::V4 {
-            let mut rows = TypedRows::read(&mut from, entry, records, &is_wanted)?;
+            let mut rows = TypedRows::read(&mut from, entry, records, types)?;
             let columns = (0..fields).map(|field| rows.read_field(&mut from, field, records));
             let columns = columns.collect::<Result<_, _>>()?;
             (rows.shapes, rows.scopes, columns)
         } else {
             read_untyped(&mut from, entry, records, fields)?
         };
-        if fields == is_wanted.len() {
+        if fields == definitions.len() {
             from.codes.finish()?;
             from.text.finish()?;
             from.plain.finish()?;

@@ -5,6 +5,7 @@ use hashbrown::HashMap;
 use super::PAGE;
 use super::read_values::{IntColumnReader, StreamReaders};
 use super::shapes::SpanShapes;
+use crate::encoding::codec::to_u32;
 use crate::error::BlockError;
 
 #[derive(Debug, Clone, Default)]
@@ -15,22 +16,26 @@ pub(super) struct RowShapes {
     used: Vec<u32>,
 }
 
+/// Replaces each ordinal by its position among the distinct ones, and returns these.
+pub(super) fn renumber(ordinals: &mut [u32]) -> Vec<u32> {
+    let (mut distinct, mut positions) = (Vec::new(), HashMap::with_capacity(ordinals.len()));
+    for ordinal in ordinals {
+        let original = *ordinal;
+        *ordinal = *positions.entry(original).or_insert_with(|| {
+            distinct.push(original);
+            to_u32(distinct.len() - 1)
+        });
+    }
+    distinct
+}
+
 impl RowShapes {
-    /// From the ordinal of each type's shape, and the position of each row's type among these.
-    pub(super) fn from_types(
-        types: impl Iterator<Item = u32>,
-        rows: &[usize],
-    ) -> Result<RowShapes, BlockError> {
-        let (mut used, mut known) = (Vec::new(), HashMap::new());
-        let index = |shape| {
-            u16::try_from(*known.entry(shape).or_insert_with(|| {
-                used.push(shape);
-                used.len() - 1
-            }))
-        };
-        let indexes = types.map(index).collect::<Result<Vec<_>, _>>();
+    /// From the ordinal of each row's shape.
+    pub(super) fn from_ordinals(mut rows: Vec<u32>) -> Result<RowShapes, BlockError> {
+        let used = renumber(&mut rows);
+        let indexes = rows.into_iter().map(u16::try_from).collect::<Result<_, _>>();
         let indexes = indexes.map_err(|_| BlockError::corrupt(PAGE, "it has too many shapes"))?;
-        Ok(RowShapes { indexes: rows.iter().map(|row| indexes[*row]).collect(), used })
+        Ok(RowShapes { indexes, used })
     }
 
     /// Reads the shapes of so many rows, before format 4.

@@ -11,7 +11,7 @@ use regex::Regex;
 use regex_syntax::hir::{Hir, HirKind, Look};
 
 use super::BlockRecords;
-use super::fields::{FieldSelection, PageFields};
+use super::fields::{FieldProjection, FieldSelection, PageFields};
 use super::read_values::FieldValues;
 use super::shapes::{FieldEncoding, ShapeField, SpanShapes};
 use crate::error::BlockError;
@@ -153,7 +153,8 @@ impl PageScanner {
     pub fn scan(&self, page: &PageEntry, packed: &[u8]) -> Result<Vec<LookupResult>, BlockError> {
         let shapes = &self.records.shapes;
         let scans = self.scans.iter().filter(|scan| scan.has_candidates_in(page));
-        let wanted = Vec::from_iter(scans.flat_map(|scan| &scan.fields).copied());
+        let wanted = scans.flat_map(|scan| &scan.fields).copied();
+        let wanted = FieldProjection::new(wanted, &self.records, page.rows.into())?;
         let fields =
             PageFields::read(packed, page, &self.records, FieldSelection::Fields(&wanted))?;
         Ok(self.scans.iter().map(|scan| scan.matching_rows(page, &fields, shapes)).collect())

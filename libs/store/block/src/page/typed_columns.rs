@@ -3,16 +3,15 @@
 
 use std::sync::Arc;
 
-use hashbrown::HashMap;
-
 use super::open_values::ValueCode;
 use super::read_values::{FieldValues, IntColumnReader, StreamReaders, StringColumnReader};
-use super::row_shapes::RowShapes;
-use super::shapes::{ColumnType, ShapeField};
+use super::row_shapes::{RowShapes, renumber};
+use super::shapes::ColumnType;
+use super::type_projection::TypeProjection;
 use super::types::OPEN;
 use super::value_dictionary::FieldDictionary;
 use super::{BlockRecords, PAGE};
-use crate::encoding::codec::{SectionReader, to_u32};
+use crate::encoding::codec::to_u32;
 use crate::error::BlockError;
 use crate::format::page_entry::PageEntry;
 
@@ -36,99 +35,54 @@ struct FieldSlots {
     slots: Vec<u32>,
 }
 
-/// What the types of a page say about one field.
-#[derive(Default)]
-struct FieldTally {
-    has_values: bool,
-    is_wanted: bool,
-    open: usize,
-    /// Zero unless it is wanted.
-    values: usize,
-}
-
-/// A type that a page has.
-struct UsedType {
-    shape: u32,
-    scope: u32,
-    /// Its range in the list of the wanted fields and their slots.
-    wanted: std::ops::Range<usize>,
+/// Where the types of a page are parsed.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum TypeSource<'a> {
+    /// For this page alone. There is an entry for each field, which says whether it is wanted.
+    Page(&'a [bool]),
+    /// All types of the block have been parsed.
+    Block(&'a TypeProjection),
 }
 
 impl TypedRows {
-    /// Reads the types of the rows of a page. Of a field that is not `wanted`, only the values that the page
+    /// Reads the types of the rows of a page. Of a field that is not wanted, only the values that the page
     /// stores itself can be read afterwards.
     pub(super) fn read(
         from: &mut StreamReaders<'_>,
         entry: &PageEntry,
         records: &BlockRecords,
-        wanted: &[bool],
+        source: TypeSource<'_>,
     ) -> Result<TypedRows, BlockError> {
-        // Rows refer to the types of this page, which are counted.
         let mut rows = Vec::with_capacity(from.codes.remaining().min(entry.rows as usize));
-        let (mut indexes, mut counted) = (HashMap::with_capacity(rows.capacity()), Vec::new());
         for _ in 0..entry.rows {
-            let ordinal = from.codes.varint_u32()?;
-            let index = *indexes.entry(ordinal).or_insert_with(|| {
-                counted.push((ordinal, 0usize));
-                counted.len() - 1
-            });
-            counted[index].1 += 1;
-            rows.push(index);
+            rows.push(from.codes.varint_u32()?);
         }
-        let stored_types = &records.values.open()?.types;
-        // The types of a page are spread over the table. In short loops, their cache misses overlap.
-        let stored = counted.iter().map(|(ordinal, _)| stored_types.get(*ordinal));
-        let stored = stored.collect::<Option<Vec<_>>>().ok_or(corrupt("a type is missing"))?;
-        let (mut used, mut rests) =
-            (Vec::with_capacity(stored.len()), Vec::with_capacity(stored.len()));
-        for stored in stored {
-            let mut reader = SectionReader::new(PAGE, stored);
-            let (shape, scope) = (reader.varint_u32()?, reader.varint_u32()?);
-            used.push(UsedType { shape, scope, wanted: 0..0 });
-            rests.push((reader, records.shapes.shape(shape).ok_or(corrupt("a shape is missing"))?));
-        }
-        let tally = |(field, is_wanted): (&ShapeField, &bool)| FieldTally {
-            has_values: field.encoding.column_type() != ColumnType::Empty,
-            is_wanted: *is_wanted,
-            ..FieldTally::default()
-        };
-        let mut tallies = Vec::from_iter(records.shapes.fields().iter().zip(wanted).map(tally));
-        let (mut slots, mut steps) = (Vec::with_capacity(16 * used.len()), 0usize);
-        for ((used, (mut reader, its_fields)), (_, count)) in
-            used.iter_mut().zip(rests).zip(counted)
-        {
-            // Every field takes at least one byte of its span.
-            steps = steps.saturating_add(its_fields.len().saturating_mul(count));
-            if steps > entry.raw_length as usize {
-                return Err(corrupt("it has more values than bytes"));
+        // Every field takes at least one byte of its span.
+        let (steps_max, of_page) = (entry.raw_length as usize, &mut None);
+        let projection = match source {
+            TypeSource::Block(projection) => projection,
+            TypeSource::Page(wanted) => {
+                let used = renumber(&mut rows).into_iter();
+                &*of_page.insert(TypeProjection::new(used, records, wanted, steps_max)?)
             }
-            let first = slots.len();
-            for field in its_fields {
-                let tally = &mut tallies[*field as usize];
-                if tally.has_values {
-                    let slot = u32::try_from(reader.short_varint()?).unwrap_or(u32::MAX);
-                    tally.open += usize::from(slot == OPEN) * count;
-                    if tally.is_wanted {
-                        tally.values += count;
-                        slots.push((*field, slot));
-                    }
-                }
-            }
-            reader.finish()?;
-            used.wanted = first..slots.len();
-        }
-        let empty = |tally: &FieldTally| FieldSlots {
-            open: tally.open,
-            slots: Vec::with_capacity(tally.values),
         };
-        let mut fields = Vec::from_iter(tallies.iter().map(empty));
-        let types = || rows.iter().map(|row| &used[*row]);
-        for &(field, slot) in types().flat_map(|used| &slots[used.wanted.clone()]) {
-            fields[field as usize].slots.push(slot);
+        let types = rows.iter().map(|row| projection.types.get(*row as usize).cloned());
+        let types = types.collect::<Option<Vec<_>>>().ok_or(corrupt("a type is missing"))?;
+        if types.iter().map(|of| u64::from(of.steps)).sum::<u64>() > steps_max as u64 {
+            return Err(corrupt("it has more values than bytes"));
         }
+        let mut fields = vec![FieldSlots::default(); records.shapes.fields().len()];
+        for of in &types {
+            projection.open_fields(of).iter().for_each(|field| fields[*field as usize].open += 1);
+            for (field, slot) in projection.wanted_slots(of) {
+                fields[*field as usize].slots.push(*slot);
+            }
+        }
+        // Caches count the length, not the capacity.
+        fields.iter_mut().for_each(|field| field.slots.shrink_to_fit());
         Ok(TypedRows {
-            shapes: RowShapes::from_types(used.iter().map(|used| used.shape), &rows)?,
-            scopes: IntColumnReader::All(types().map(|used| used.scope.into()).collect()),
+            shapes: RowShapes::from_ordinals(types.iter().map(|of| of.shape).collect())?,
+            scopes: IntColumnReader::All(types.iter().map(|of| of.scope.into()).collect()),
             fields,
         })
     }
