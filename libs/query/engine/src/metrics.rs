@@ -23,6 +23,7 @@ mod exemplars;
 mod finalize;
 mod from_rollup;
 mod lanes;
+mod packed_groups;
 mod partition;
 mod plan;
 mod rows;
@@ -162,8 +163,18 @@ impl PartialMetrics {
     /// As [`PartialMetrics::merge`].
     pub fn scale(&mut self, factors: &[f64]) -> Result<(), QueryError> {
         self.counts.add_pending(&self.plan)?;
-        self.counts.accumulator.scale(|step| factors.get(step as usize).copied().unwrap_or(1.0));
-        Ok(())
+        self.counts.accumulator.scale(|step| factors.get(step as usize).copied().unwrap_or(1.0))
+    }
+
+    /// Takes the groups whose hash is below `end`. A result without a partition is copied.
+    fn take_groups_below(&mut self, end: u64) -> Result<PartialMetrics, QueryError> {
+        if self.counts.accumulator.partition().is_none() {
+            return Ok(self.clone());
+        }
+        let mut part = PartialMetrics::empty(&self.plan);
+        part.counts.accumulator = self.counts.accumulator.take_below(end)?;
+        part.counts.exemplars = self.counts.exemplars.clone();
+        Ok(part)
     }
 
     /// Merges another partial result into this one.

@@ -1,5 +1,7 @@
 //! Aggregates by group and step. Partial results can be merged in any order, with the same result.
 
+mod spill;
+
 use std::hash::BuildHasher;
 use std::ops::Range;
 use std::sync::{Arc, LazyLock};
@@ -10,6 +12,7 @@ use clew_traceql::value::Static;
 use hashbrown::{DefaultHashBuilder, HashTable};
 
 use super::count_scaler::CountScaler;
+use super::packed_groups::PackedGroups;
 use super::partition::GroupPartition;
 use super::sketch::{Distribution, QuantileSketch, SketchBucket};
 use crate::QueryError;
@@ -163,6 +166,14 @@ impl GroupSeries {
         self.sketch.scale(factor);
     }
 
+    /// Moves all values by `offset` steps, which wraps around.
+    fn shift(&mut self, offset: u32) {
+        if !self.counts.is_empty() {
+            self.first = self.first.wrapping_add(offset);
+        }
+        self.sketch.shift(offset);
+    }
+
     /// The number of spans in some steps.
     pub(super) fn spans_by_step(&self) -> impl Iterator<Item = (u32, u64)> {
         (self.first..).zip(self.counts.iter().copied()).chain(self.sketch.spans_by_step())
@@ -178,13 +189,14 @@ impl GroupSeries {
 pub(super) struct SeriesLimits {
     pub(super) series: usize,
     pub(super) cells: usize,
+    pub(super) steps: u32,
 }
 
 #[derive(Debug, Clone)]
 pub(crate) struct SeriesAccumulator {
     pub(super) fold: FoldOp,
     pub(super) bounds: SeriesLimits,
-    /// If set, other groups are ignored, and it is narrowed rather than exceeding a limit.
+    /// If set, other groups are ignored, and groups [spill] rather than exceeding a limit.
     partition: Option<GroupPartition>,
     fallbacks: GroupFallbacks,
     /// The series, each with its group and the hash of that.
@@ -194,15 +206,16 @@ pub(crate) struct SeriesAccumulator {
     cells: usize,
     /// Size of the groups' values in memory.
     names: usize,
+    /// What has spilled from `groups`.
+    packed: PackedGroups,
+    /// The size of `packed` when it last had each group once.
+    merged_bytes: usize,
     /// Whether some counts stand for spans that were not read.
     pub(super) is_estimate: bool,
 }
 
 /// Maximum size of a cell in memory.
 const CELL_BYTES: usize = size_of::<(SketchBucket, u64)>();
-
-/// Maximum size of the groups and cells of a partition, so that they fit into one message.
-const PARTITION_PAYLOAD_BYTES_MAX: usize = 48 << 20;
 
 /// Size of a group's values in memory.
 pub(super) fn group_bytes(group: &[LabelValue]) -> usize {
@@ -230,6 +243,8 @@ impl SeriesAccumulator {
             positions: HashTable::new(),
             cells: 0,
             names: 0,
+            packed: PackedGroups::default(),
+            merged_bytes: 0,
             is_estimate: false,
         }
     }
@@ -245,6 +260,7 @@ impl SeriesAccumulator {
             return;
         };
         self.partition = Some(partition);
+        self.packed = self.packed.take_below(end);
         self.groups.retain(|(_, group, _)| partition.contains(group));
         self.positions.clear();
         (self.cells, self.names) = (0, 0);
@@ -253,24 +269,6 @@ impl SeriesAccumulator {
             self.cells += series.cells();
             self.names += group_bytes(group);
         }
-    }
-
-    /// Narrows the partition until its groups fit, or until they all have the same hash.
-    fn narrow_to_fit(&mut self) -> Result<(), QueryError> {
-        while let Some(partition) = self.partition
-            && (self.bytes() > partition.bytes_max()
-                || self.cells > self.bounds.cells
-                || self.names + self.cells * CELL_BYTES > PARTITION_PAYLOAD_BYTES_MAX)
-        {
-            match partition.narrow(self.groups.iter().map(|(_, group, _)| &**group)) {
-                Some(narrower) => self.truncate(narrower.end()),
-                None if self.groups.len() > self.bounds.series => {
-                    return Err(QueryError::TooManySeries { limit: self.bounds.series as u64 });
-                }
-                None => break,
-            }
-        }
-        Ok(())
     }
 
     /// Maximum size of a table with a cell for every group and step.
@@ -325,7 +323,7 @@ impl SeriesAccumulator {
         let before = series.cells();
         change(series);
         self.cells = (self.cells + series.cells()).saturating_sub(before);
-        self.narrow_to_fit()?;
+        self.spill_if_full()?;
         if self.cells > self.bounds.cells { self.compact_sketches() } else { Ok(()) }
     }
 
@@ -407,6 +405,19 @@ impl SeriesAccumulator {
         })
     }
 
+    /// Adds a series, unless it has no spans.
+    pub(super) fn add_series(
+        &mut self,
+        group: &[LabelValue],
+        more: GroupSeries,
+    ) -> Result<(), QueryError> {
+        if more.spans_by_step().all(|(_, spans)| spans == 0) {
+            return Ok(());
+        }
+        let fold = self.fold;
+        self.update_group(group, |series| series.merge(more, fold))
+    }
+
     /// Adds the distributions of some steps.
     pub(super) fn add_distributions(
         &mut self,
@@ -428,10 +439,11 @@ impl SeriesAccumulator {
             other.truncate(own.end());
         }
         self.is_estimate |= other.is_estimate;
-        if self.groups.is_empty() {
-            let SeriesAccumulator { bounds, partition, is_estimate, .. } = *self;
-            *self = SeriesAccumulator { bounds, partition, is_estimate, ..other };
-            return self.narrow_to_fit();
+        self.add_packed(other.packed)?;
+        if self.groups.is_empty() && self.packed.is_empty() {
+            (self.groups, self.positions) = (other.groups, other.positions);
+            (self.cells, self.names) = (other.cells, other.names);
+            return self.spill_if_full();
         }
         let fold = self.fold;
         for (hash, group, more) in other.groups {
@@ -448,16 +460,21 @@ impl SeriesAccumulator {
     /// Moves all values by `offset` steps, which wraps around.
     pub(super) fn shift(&mut self, offset: u32, has_steps: impl Fn(&[LabelValue]) -> bool) {
         for (.., series) in self.groups.iter_mut().filter(|(_, group, _)| has_steps(group)) {
-            if !series.counts.is_empty() {
-                series.first = series.first.wrapping_add(offset);
-            }
-            series.sketch.shift(offset);
+            series.shift(offset);
         }
+        self.packed.shift(offset);
     }
 
     /// Lets every span count as often as the `factor` of its step says, which makes this an estimate.
-    pub(super) fn scale(&mut self, factor: impl Fn(u32) -> f64) {
+    pub(super) fn scale(&mut self, factor: impl Fn(u32) -> f64) -> Result<(), QueryError> {
         self.is_estimate = true;
+        // Counts are rounded, so the parts of a group have to be added first.
+        self.merge_chunks(|part| part.scale_table(&factor))?;
+        self.scale_table(&factor);
+        Ok(())
+    }
+
+    fn scale_table(&mut self, factor: impl Fn(u32) -> f64) {
         for (.., series) in &mut self.groups {
             series.scale(&factor, self.fold);
         }
@@ -466,11 +483,15 @@ impl SeriesAccumulator {
 
     /// Approximate size in memory.
     pub(super) fn bytes(&self) -> usize {
+        self.table_bytes() + self.packed.bytes()
+    }
+
+    fn table_bytes(&self) -> usize {
         let groups = self.groups.len() * size_of::<(GroupKey, GroupSeries)>();
         groups + self.cells * CELL_BYTES + self.names
     }
 
-    /// Number of groups.
+    /// Number of groups, without those that have spilled.
     pub(super) fn len(&self) -> usize {
         self.groups.len()
     }
@@ -495,10 +516,12 @@ impl SeriesAccumulator {
         self.groups.len() - 1
     }
 
+    /// The groups, without those that have spilled.
     pub(super) fn groups(&self) -> impl Iterator<Item = (&GroupKey, &GroupSeries)> {
         self.groups.iter().map(|(_, group, series)| (group, series))
     }
 
+    /// The groups. Those that have spilled must have been [taken](Self::take_below).
     pub(super) fn into_groups(self) -> impl Iterator<Item = (GroupKey, GroupSeries)> {
         self.groups.into_iter().map(|(_, group, series)| (group, series))
     }
@@ -515,7 +538,7 @@ mod tests {
     use super::*;
 
     fn accumulator(fold: FoldOp) -> SeriesAccumulator {
-        let limits = SeriesLimits { series: 10, cells: 1_000 };
+        let limits = SeriesLimits { series: 10, cells: 1_000, steps: 4 };
         SeriesAccumulator::new(fold, limits, None, GroupFallbacks::default())
     }
 
@@ -524,7 +547,7 @@ mod tests {
         for (fold, values) in [(FoldOp::Sum, [30.0, 0.0, 80.0]), (FoldOp::Max, [20.0, 0.0, 32.0])] {
             let mut sample = accumulator(fold);
             sample.add_steps(&[], 1, &[2, 0, 4], &[20.0, 0.0, 32.0]).unwrap();
-            sample.scale(|step| [9.0, 1.5, 9.0, 2.5][step as usize]);
+            sample.scale(|step| [9.0, 1.5, 9.0, 2.5][step as usize]).unwrap();
             let (_, series) = sample.groups().next().unwrap();
             assert_eq!(series.counts, [3, 0, 10]);
             assert_eq!(series.values, values);
@@ -536,7 +559,7 @@ mod tests {
         let (mut exact, mut estimate) = (accumulator(FoldOp::Count), accumulator(FoldOp::Count));
         exact.add(&[], 0, 0.0, 1).unwrap();
         // A sample may well have no matching span.
-        estimate.scale(|_| 2.0);
+        estimate.scale(|_| 2.0).unwrap();
         assert!(!exact.is_estimate && estimate.empty_clone().is_estimate);
         for (mut sum, part) in [(exact.clone(), estimate.clone()), (estimate, exact)] {
             sum.merge(part).unwrap();

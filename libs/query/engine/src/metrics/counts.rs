@@ -54,6 +54,7 @@ impl SpanAggregates {
     /// Moves the counts by `offset` steps, to those of `plan`.
     pub(super) fn shift(&mut self, plan: &MetricsPlan, offset: u32) {
         let is_comparison = plan.compare_selection().is_some();
+        self.accumulator.bounds.steps = plan.grid().count();
         self.accumulator.shift(offset, |group| !(is_comparison && is_overflow_group(group)));
         self.pending.shift(offset);
         for exemplar in std::mem::take(&mut self.exemplars).into_exemplars() {
@@ -65,7 +66,7 @@ impl SpanAggregates {
     pub(super) fn scale(&mut self, plan: &MetricsPlan, factor: u32) -> Result<(), QueryError> {
         if factor > 1 {
             self.add_pending(plan)?;
-            self.accumulator.scale(|_| factor.into());
+            self.accumulator.scale(|_| factor.into())?;
         }
         Ok(())
     }

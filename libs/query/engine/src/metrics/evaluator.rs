@@ -69,7 +69,9 @@ impl MetricsEvaluator {
     pub fn bytes_to_add(&self, sums: &[PartialMetrics]) -> Result<u64, QueryError> {
         let whole = sums.iter().zip(&self.reduced).filter(|(_, is_reduced)| !**is_reduced);
         let values = whole.map(|(sum, _)| sum.values()).sum::<Result<u64, _>>()?;
-        Ok(values.saturating_mul(size_of::<f64>() as u64).saturating_add(self.bytes()))
+        let unpacked = sums.iter().map(|sum| sum.counts.accumulator.unpacked_range_bytes() as u64);
+        let bytes = unpacked.sum::<u64>() + self.bytes();
+        Ok(values.saturating_mul(size_of::<f64>() as u64).saturating_add(bytes))
     }
 
     /// Approximate size in memory.
@@ -123,7 +125,26 @@ impl MetricsEvaluator {
 }
 
 impl OperandState {
-    fn add(&mut self, sums: Vec<PartialMetrics>, options: SeriesOptions) -> Result<(), QueryError> {
+    fn add(
+        &mut self,
+        mut sums: Vec<PartialMetrics>,
+        options: SeriesOptions,
+    ) -> Result<(), QueryError> {
+        // The queries of an operand are joined by their groups, so all unpack the same range.
+        while let Some(end) =
+            sums.iter().filter_map(|sum| sum.counts.accumulator.next_range_end()).min()
+        {
+            let parts = sums.iter_mut().map(|sum| sum.take_groups_below(end));
+            self.add_unpacked(parts.collect::<Result<_, _>>()?, options)?;
+        }
+        self.add_unpacked(sums, options)
+    }
+
+    fn add_unpacked(
+        &mut self,
+        sums: Vec<PartialMetrics>,
+        options: SeriesOptions,
+    ) -> Result<(), QueryError> {
         let (window, is_counted) = (options.window, self.is_counted);
         let Some(reducer) = &mut self.reducer else {
             for sum in sums {

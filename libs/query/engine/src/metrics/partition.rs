@@ -1,5 +1,5 @@
-//! Partitions of the groups of a query, by hash. A query with more groups than fit into its memory
-//! counts one partition after the other.
+//! Partitions of the groups of a query, by hash. A query with more groups than fit into its memory,
+//! even compressed, counts one partition after the other.
 //!
 //! Nobody knows the number of groups in advance. So whoever runs out of memory lowers the end of
 //! the partition and drops the groups beyond it. A sum is complete up to the lowest end of its

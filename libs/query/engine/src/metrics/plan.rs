@@ -175,6 +175,7 @@ impl MetricsPlan {
                     None => usize::try_from(request.series_max).unwrap_or(usize::MAX),
                 },
                 cells: samples_max,
+                steps: grid.count(),
             },
             selected,
             rollup_selection: rollup_filter

@@ -11,14 +11,15 @@ use clew_traceql::series::LabelValue;
 use clew_traceql::value::Static;
 
 use super::PartialMetrics;
-use super::accumulator::GroupSeries;
+use super::accumulator::{GroupSeries, SeriesAccumulator};
 use super::counted_spans::CountedSpanIds;
 use super::counts::SpanAggregates;
 use super::exemplars::ExemplarCandidate;
+use super::packed_groups::PackedGroups;
 use super::partition::GroupPartition;
 use super::plan::MetricsPlan;
 use super::sample_buffer::SampleBuffer;
-use super::sketch::{BUCKET_MAX, Distribution};
+use super::sketch::{BUCKET_MAX, Distribution, QuantileSketch};
 use crate::QueryError;
 use crate::eval::trace_view::{kind_from_code, status_from_code};
 use crate::split::split_set::{decode_ids, encode_ids};
@@ -31,25 +32,16 @@ impl PartialMetrics {
     pub fn encode(mut self) -> Result<MetricsResponse, QueryError> {
         self.counts.add_pending(&self.plan)?;
         let PartialMetrics {
-            counts: SpanAggregates { accumulator, exemplars, .. },
+            counts: SpanAggregates { mut accumulator, exemplars, .. },
             split,
             counted_spans,
             inspected,
             thinned,
             ..
         } = self;
-        let partition_end = accumulator.partition().map_or(0, GroupPartition::end);
         let is_exact = !accumulator.is_estimate;
-        let series = accumulator.into_groups().map(|(group, line)| {
-            let GroupSeries { first, counts, values, sketch } = line;
-            MetricsSeries {
-                group: group.iter().map(|value| encode_value(&value.0)).collect(),
-                first_step: first,
-                counts,
-                values,
-                distributions: sketch.into_steps().map(encode_distribution).collect(),
-            }
-        });
+        let (first, partition_end, packed) = accumulator.take_for_message()?;
+        let series = first.into_groups().map(|(group, series)| encode_series(&group, series));
         Ok(MetricsResponse {
             series: series.collect(),
             split_candidates: encode_ids(&split).into(),
@@ -59,6 +51,8 @@ impl PartialMetrics {
             thinned_start_unix_nanos: thinned.start,
             thinned_end_unix_nanos: thinned.end,
             is_exact,
+            chunks: packed.into_chunks(),
+            chunks_end: accumulator.partition().map_or(0, GroupPartition::end),
             exemplars: exemplars.into_exemplars().map(encode_exemplar).collect(),
         })
     }
@@ -81,7 +75,10 @@ impl PartialMetrics {
             thinned_start_unix_nanos,
             thinned_end_unix_nanos,
             is_exact,
+            chunks,
+            chunks_end,
         } = response;
+        let partition_end = partition_end.max(chunks_end);
         let mut measured = PartialMetrics::empty(plan);
         if plan.decoded_one_in() > 1 && !is_exact {
             measured.counts.accumulator.is_estimate = true;
@@ -94,26 +91,15 @@ impl PartialMetrics {
         measured.counted_spans = CountedSpanIds::decode(split_spans)?;
         measured.thinned = TimeInterval::new(thinned_start_unix_nanos, thinned_end_unix_nanos);
         measured.inspected = inspected.unwrap_or_default();
-        let steps = u64::from(plan.grid().count());
-        let has_values = measured.counts.accumulator.fold.has_values();
-        let width = plan.group_width();
-        for series in series {
-            let MetricsSeries { group, first_step, counts, values, distributions } = series;
-            let distributions: Option<Vec<_>> =
-                distributions.into_iter().map(decode_distribution).collect();
-            let distributions = distributions.ok_or_else(malformed_error)?;
-            let fits = u64::from(first_step).saturating_add(counts.len() as u64) <= steps
-                && values.len() == if has_values { counts.len() } else { 0 }
-                && distributions.iter().all(|(step, _)| u64::from(*step) < steps)
-                && group.len() == width;
-            if !fits {
+        let (accumulator, width) = (&mut measured.counts.accumulator, plan.group_width());
+        for message in series {
+            let (group, series) = decode_series(message, 0, accumulator)?;
+            if group.len() != width {
                 return Err(malformed_error());
             }
-            let group: Vec<LabelValue> =
-                group.into_iter().map(|value| LabelValue(decode_value(value, 0))).collect();
-            measured.counts.accumulator.add_steps(&group, first_step, &counts, &values)?;
-            measured.counts.accumulator.add_distributions(&group, distributions)?;
+            accumulator.add_series(&group, series)?;
         }
+        accumulator.add_packed(PackedGroups::new(chunks))?;
         for exemplar in exemplars {
             let exemplar =
                 decode_exemplar(exemplar).filter(|exemplar| exemplar.group.len() == width);
@@ -121,6 +107,38 @@ impl PartialMetrics {
         }
         Ok(measured)
     }
+}
+
+pub(super) fn encode_series(group: &[LabelValue], series: GroupSeries) -> MetricsSeries {
+    let GroupSeries { first, counts, values, sketch } = series;
+    MetricsSeries {
+        group: group.iter().map(|value| encode_value(&value.0)).collect(),
+        first_step: first,
+        counts,
+        values,
+        distributions: sketch.into_steps().map(encode_distribution).collect(),
+    }
+}
+
+/// A group and its series, moved by `step_offset`. Fails unless that suits the accumulator.
+pub(super) fn decode_series(
+    message: MetricsSeries,
+    step_offset: u32,
+    accumulator: &SeriesAccumulator,
+) -> Result<(Vec<LabelValue>, GroupSeries), QueryError> {
+    let MetricsSeries { group, first_step, counts, values, distributions } = message;
+    let (steps, mut sketch) = (accumulator.bounds.steps, QuantileSketch::default());
+    for message in distributions {
+        let (step, distribution) = decode_distribution(message).ok_or_else(malformed_error)?;
+        let step = Some(step.wrapping_add(step_offset)).filter(|step| *step < steps);
+        sketch.add(step.ok_or_else(malformed_error)?, distribution);
+    }
+    let first = if counts.is_empty() { 0 } else { first_step.wrapping_add(step_offset) };
+    let fits = u64::from(first) + counts.len() as u64 <= u64::from(steps)
+        && values.len() == if accumulator.fold.has_values() { counts.len() } else { 0 };
+    let group = group.into_iter().map(|value| LabelValue(decode_value(value, 0))).collect();
+    fits.then_some((group, GroupSeries { first, counts, values, sketch }))
+        .ok_or_else(malformed_error)
 }
 
 fn encode_exemplar(exemplar: ExemplarCandidate) -> MetricsExemplar {
@@ -151,7 +169,7 @@ fn decode_exemplar(message: MetricsExemplar) -> Option<ExemplarCandidate> {
     })
 }
 
-fn malformed_error() -> QueryError {
+pub(super) fn malformed_error() -> QueryError {
     QueryError::bad_request("the response of a leaf", "its series do not match the request")
 }
 

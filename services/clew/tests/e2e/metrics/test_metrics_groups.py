@@ -18,7 +18,7 @@ STEP, STEPS = 60, 5
 START = (int(time.time()) // STEP - 10) * STEP
 END = START + STEP * STEPS
 USER, TIER = "span.user.id", "span.tier"
-# The smallest budget there is. The groups of all users need several times their share of it.
+# The smallest budget there is. The groups of all users only fit into their share of it if they are compressed.
 TIGHT = ("read_memory_max=32MiB", "querier.query.series_max=100")
 
 
@@ -140,13 +140,13 @@ def test_ranks_are_exact_and_ties_go_by_labels(filled, function, plain, stage):
     assert instant(server, f"{{}} | {function} by ({USER}) | {stage}(60)") == pytest.approx(expected)
 
 
-def test_each_step_has_its_own_winners_in_several_passes(filled):
+def test_each_step_has_its_own_winners_in_one_pass(filled):
     server, all_visits = filled
     query = f"{{ {USER} != nil }} | count_over_time() by ({USER}, {TIER}) | topk(5)"
     body = get(server, "/api/metrics/query_range", query, step=STEP, explain="true")
     of_steps = [[visit for visit in all_visits if visit.user and visit.step == step] for step in range(STEPS)]
     assert by_step(body) == [ranked(sizes(each, (USER, TIER)), len, 5) for each in of_steps]
-    assert passes(body) > 1
+    assert passes(body) == 1
     wait_until(lambda: server.metric("clew_read_memory_bytes") == 0, "all memory is given back")
 
 
@@ -164,7 +164,29 @@ def test_distinct_values_are_counted(filled):
     body = get(server, "/api/metrics/query_range", f"{{}} | {users} | count()", step=STEP, explain="true")
     of_steps = [{visit.user for visit in all_visits if visit.step == step} - {None} for step in range(STEPS)]
     assert by_step(body) == [{("count",): len(each)} for each in of_steps]
+    assert passes(body) == 1
+
+
+def with_long_names(all_visits):
+    """The same visits by users whose names hardly compress."""
+    def rename(visit):
+        return dataclasses.replace(visit, user=visit.user and random.Random(visit.user).randbytes(400).hex())
+
+    return [rename(visit) for visit in all_visits]
+
+
+def test_groups_that_do_not_even_fit_compressed_take_several_passes(clew):
+    server, all_visits = clew(*TIGHT), with_long_names(visits(9_000))
+    ledger = Ledger(server)
+    send_in_thirds(lambda message: wait_until(lambda: ledger.send(message, timeout=60), "an acknowledgement"),
+                   server.flush, all_visits)
+    users = f"{{ {USER} != nil }} | count_over_time() by ({USER})"
+    body = get(server, "/api/metrics/query_range", f"{users} | topk(5)", step=STEP, explain="true")
+    of_steps = [[visit for visit in all_visits if visit.user and visit.step == step] for step in range(STEPS)]
+    assert by_step(body) == [ranked(sizes(each), len, 5) for each in of_steps]
     assert passes(body) > 1
+    assert instant(server, f"{users} | count()") == {("count",): len({visit.user for visit in all_visits} - {None})}
+    wait_until(lambda: server.metric("clew_read_memory_bytes") == 0, "all memory is given back")
 
 
 def test_arithmetic_and_comparisons_have_any_number_of_groups(filled):
@@ -188,7 +210,7 @@ def test_the_limit_on_series_applies_to_the_result(filled, stage):
 
 @pytest.mark.long
 def test_queriers_and_shards_agree_on_the_partitions(clew):
-    cluster, all_visits = Cluster(clew, settings=[*TIGHT, "metastore.shards=6"]), list(visits(36_000))
+    cluster, all_visits = Cluster(clew, settings=[*TIGHT, "metastore.shards=6"]), with_long_names(visits(18_000))
     cluster.wait_healthy()
     send_in_thirds(ClusterLedger(cluster).deliver, cluster.flush, all_visits)
     users = f"{{}} | count_over_time() by ({USER})"
