@@ -1,11 +1,13 @@
 //! An export, parsed and compiled once: which traces of a source may match, and which spans and
 //! values of a whole trace are written.
 
+mod candidate_rows;
+
 use std::borrow::Cow;
 use std::sync::Arc;
 
 use clew_model::trace::SpanRecord;
-use clew_model::{Trace, UnixNanos};
+use clew_model::{Trace, TraceSummary, UnixNanos};
 use clew_proto::common::v1::AnyValue;
 use clew_proto::query::v1::SearchRequest;
 use clew_traceql::Intrinsic;
@@ -15,9 +17,10 @@ use clew_traceql::value::Static;
 use clew_traceql::{FieldRef, ParsedQuery};
 use prost::Message as _;
 
+pub use self::candidate_rows::{CandidateRows, PartialTraces};
 use crate::eval::pipeline::DecodedTraceSpans;
 use crate::eval::trace_view::{SpanRef, TraceView};
-use crate::plan::{SearchPlan, TraceMatcher};
+use crate::plan::{SearchPlan, TraceMatcher, is_span_level};
 use crate::search::trace_match::{attribute, span_refs, to_any_value};
 use crate::select::candidates::SelectedTraces;
 use crate::source::SpanSource;
@@ -33,6 +36,8 @@ pub struct ExportPlan {
     search: SearchPlan,
     selected: Arc<[FieldRef]>,
     whole_traces: bool,
+    /// Whether the other spans of a trace make no difference to what is exported of a span.
+    tests_spans_alone: bool,
 }
 
 /// A span of an export.
@@ -69,7 +74,10 @@ impl ExportPlan {
             return Err(QueryError::bad_request("q", reason));
         }
         let search = SearchPlan::new(query, request)?.without_limit();
-        Ok(ExportPlan { search, selected: selected.into(), whole_traces })
+        let tests_spans_alone = !whole_traces
+            && search.tests_spans_alone()
+            && query.tree()?.fields().iter().all(is_span_level);
+        Ok(ExportPlan { search, selected: selected.into(), whole_traces, tests_spans_alone })
     }
 
     pub fn query(&self) -> &ParsedQuery {
@@ -106,8 +114,9 @@ impl ExportPlan {
         source.select(self.search.selection()).await
     }
 
-    /// The spans to export from a whole, merged trace, which has the downsampling weight `weight`.
-    /// They have the records of `carriers` as events, up to `records_max`.
+    /// The spans to export from a merged trace, which has the downsampling weight `weight`. It is
+    /// whole, or [partial](PartialTraces) with a `summary`. The spans have the records of `carriers` as
+    /// events, up to `records_max`.
     ///
     /// Every span has its own copy of a selected value, even if that belongs to its resource. Their
     /// bytes are taken from `room`, and the result is `None` if that is not enough.
@@ -116,7 +125,7 @@ impl ExportPlan {
     /// [`QueryError`] if the query cannot be evaluated on the data or the trace is damaged.
     pub fn evaluate(
         &self,
-        trace: &Trace,
+        (trace, summary): (&Trace, Option<&TraceSummary>),
         (carriers, records_max): (Option<&Trace>, usize),
         weight: u64,
         room: &mut u64,
@@ -129,7 +138,11 @@ impl ExportPlan {
                 evaluated.to_mut().append_logs(carriers);
             }
         }
-        let view = TraceView::new(&evaluated).map_err(damaged)?;
+        let view = match summary {
+            Some(summary) => TraceView::with_summary(&evaluated, summary.clone()),
+            None => TraceView::new(&evaluated),
+        };
+        let view = view.map_err(damaged)?;
         let matches = self.find_matches(&view)?;
         let whole = self.whole_traces && matches.contains(&true);
         let spans = span_refs(&view).zip(&shown.spans).zip(matches);

@@ -42,7 +42,7 @@ pub use engine::{LeafOutcome, QueryEngine, QueryLimits, SourceFailure};
 pub use error::{QueryError, SCAN_LIMIT, TOO_MANY_SERIES};
 pub use eval::sample_weights::SampleWeightSource;
 pub use eval::trace_view::{SpanRef, TraceView, span_values};
-pub use export::{ExportPlan, ExportedSpan};
+pub use export::{CandidateRows, ExportPlan, ExportedSpan, PartialTraces};
 pub use logs::LogPlan;
 pub use memory_size::{envelope_bytes, response_bytes, traces_bytes};
 pub use metrics::{

@@ -355,7 +355,7 @@ impl CompiledSearch {
 }
 
 /// Whether the shown value depends only on the span itself.
-fn is_span_level(field: &FieldRef) -> bool {
+pub(crate) fn is_span_level(field: &FieldRef) -> bool {
     match field {
         FieldRef::Attribute { parent, .. } => !parent,
         FieldRef::Intrinsic { intrinsic, .. } => !matches!(

@@ -242,7 +242,7 @@ impl QueryCoordinator {
         listing: &TraceListing,
         count: usize,
     ) -> Result<(ExportBatch, u64), ServiceError> {
-        let FetchedFragments { traces, weights, reservations, .. } =
+        let FetchedFragments { traces, summaries, weights, reservations, .. } =
             self.fetch_listed(listing, count).await?;
         let logs = Box::pin(self.fetch_listed_logs(listing, count)).await?;
         let (plan, records_max) = (listing.plan.clone(), self.context.config.log_cap.0 as usize);
@@ -263,7 +263,7 @@ impl QueryCoordinator {
             let evaluated = traces.iter().filter_map(|trace| {
                 let weight = weights.get(&trace.id).copied().unwrap_or(1);
                 match plan.evaluate(
-                    trace,
+                    (trace, summaries.get(&trace.id)),
                     (carriers.get(&trace.id), records_max),
                     weight,
                     &mut room,

@@ -9,7 +9,7 @@ use clew_engine::{
     FetchedTraces, QueryError, add_weights, fetched_bytes, merge_projections, merge_traces,
 };
 use clew_model::otlp::view::SpanView;
-use clew_model::{ErrorKind, TimeInterval, TimeRange, Trace, TraceId, UnixNanos};
+use clew_model::{ErrorKind, TimeInterval, TimeRange, Trace, TraceId, TraceSummary, UnixNanos};
 use clew_proto::query::v1::Inspected;
 use clew_rollup::SpanTrees;
 use clew_runtime::ServiceError;
@@ -115,6 +115,8 @@ pub(crate) fn exceeds_fetch_limit(error: &ServiceError) -> bool {
 #[derive(Debug, Default)]
 pub(crate) struct FetchedFragments {
     pub(crate) traces: Vec<Trace>,
+    /// Describes the whole of each trace of which only some spans were asked for.
+    pub(crate) summaries: BTreeMap<TraceId, TraceSummary>,
     /// The merged log records of the traces, if they were asked for apart from them.
     pub(crate) carriers: Vec<Trace>,
 
@@ -134,7 +136,7 @@ impl FetchedFragments {
     /// Merges fragments from other sources.
     pub(crate) fn add(&mut self, other: FetchedFragments) {
         self.traces.extend(other.traces);
-
+        self.summaries.extend(other.summaries);
         self.span_trees.extend(other.span_trees);
 
         self.unevaluated.extend(other.unevaluated);

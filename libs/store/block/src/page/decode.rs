@@ -291,11 +291,43 @@ impl SpanPage {
     /// # Errors
     /// [`BlockError::Corrupt`] when it refers to a resource or scope that is not there.
     pub fn span(&self, row: u32, records: &BlockRecords) -> Result<Option<SpanRecord>, BlockError> {
-        let trace = self.traces.iter().find(|trace| trace.rows.contains(&row));
-        let Some(trace) = trace else { return Ok(None) };
+        if !self.rows().contains(&row) {
+            return Ok(None);
+        }
+        self.assemble_row(row, &mut self.cursors_at(row, &records.shapes), records).map(Some)
+    }
+
+    /// The spans at some rows of the page. In ascending order, all take one pass over the page.
+    ///
+    /// # Errors
+    /// As [`SpanPage::span`], and if a row is not in the page.
+    pub fn spans(
+        &self,
+        rows: impl Iterator<Item = u32>,
+        records: &BlockRecords,
+    ) -> Result<Vec<SpanRecord>, BlockError> {
+        let mut cursor = PageCursor::default();
+        let assemble = |row: u32| {
+            let offset = self.rows().contains(&row).then(|| (row - self.first_row) as usize);
+            self.seek(&mut cursor, offset.ok_or_else(missing_value_error)?, &records.shapes);
+            cursor.row_offset += 1;
+            self.assemble_row(row, &mut cursor.next, records)
+        };
+        rows.map(assemble).collect()
+    }
+
+    /// Assembles the span whose values begin at `cursors`, and advances these.
+    fn assemble_row(
+        &self,
+        row: u32,
+        cursors: &mut [usize],
+        records: &BlockRecords,
+    ) -> Result<SpanRecord, BlockError> {
+        let trace = self.traces.get(self.traces.partition_point(|trace| trace.rows.end <= row));
+        let trace = trace.ok_or_else(missing_value_error)?;
         let part = PageTraceRows { rows: row..row + 1, ..trace.clone() };
-        let cursors = &mut self.cursors_at(row, &records.shapes);
-        Ok(self.assemble_spans(&part, cursors, records, AttributeSelection::All)?.pop())
+        let span = self.assemble_spans(&part, cursors, records, AttributeSelection::All)?.pop();
+        span.ok_or_else(missing_value_error)
     }
 
     /// The spans of a trace in this page, in the order of their rows; none if it is not here. They

@@ -36,6 +36,11 @@ impl RowSet {
         self.0.len()
     }
 
+    /// The approximate memory use in bytes.
+    pub fn memory_bytes(&self) -> usize {
+        self.0.serialized_size()
+    }
+
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }

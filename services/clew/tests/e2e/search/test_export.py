@@ -160,6 +160,24 @@ def test_more_traces_than_are_listed_ahead(clew):
     assert len(found) == len(set(found)) == 80_000
 
 
+def test_matching_spans_are_the_same_without_the_rest_of_their_traces(clew):
+    server, rng, start = clew(LITTLE_MEMORY), random.Random(3), time.time_ns() - 60 * SECOND
+    for first in range(0, 600, 100):
+        spans = [span(trace_id(number), span_id(at), start=start + rng.randrange(SECOND), name=f"step-{at}",
+                      duration=rng.randrange(SECOND), status=2 * (rng.random() < 0.1), size=rng.randrange(100),
+                      text=rng.randbytes(100).hex())
+                 for number in range(first, first + 100) for at in range(12)]
+        for each in spans:
+            each.parent_span_id = b"" if each.span_id == span_id(0) else span_id(0)
+        send(server, spans)
+    server.flush()
+    for query in ['{ status = error }', '{ span.size > 50 && name != "step-3" } | select(span.size, rootName)',
+                  '{ span.text =~ "a.*b" }', '{ status = error && traceDuration > 1700ms }',
+                  '{ status = error && parent.span.size < 30 }', '{ name = "step-0" } | select(span:childCount)']:
+        of_whole_traces = [row for row in rows(server, query, whole_traces="true") if row.pop("matched")]
+        assert of_whole_traces and rows(server, query) == of_whole_traces, query
+
+
 def test_adjacent_ranges_share_no_span(server):
     border = int(time.time()) - 60
     spans = [span(trace_id(0), span_id(n), start=border * SECOND + offset, duration=SECOND)

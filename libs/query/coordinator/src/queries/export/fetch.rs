@@ -1,7 +1,7 @@
 //! Fetches listed traces from the sources that have them now.
 
 use clew_catalog::{ObjectKey, ShardId};
-use clew_engine::DeletedNames;
+use clew_engine::{CandidateRows, DeletedNames, PartialTraces, QueryError, traces_bytes};
 use clew_model::TimeRange;
 use clew_runtime::ServiceError;
 
@@ -63,10 +63,11 @@ impl QueryCoordinator {
     /// Reads a block with the deletions that apply now. `None` if the catalog no longer lists it.
     async fn fetch_from_live_block(
         &self,
-        TraceListing { snapshot, policy, .. }: &TraceListing,
+        listing: &TraceListing,
         key: ObjectKey,
         fetch: FetchLeafQuery<'_>,
     ) -> Result<Option<FetchedFragments>, ServiceError> {
+        let TraceListing { snapshot, policy, .. } = listing;
         let (tenant, mut missing) = (&snapshot.tenant, MissingSources::default());
         let view = self.context.snapshots.views.fresh_view(tenant, &mut missing).await?;
         let live =
@@ -82,11 +83,37 @@ impl QueryCoordinator {
             is_rollup_only: false,
             is_summed: false,
         }];
-        let fragments = QueryScope::new(&self.context, snapshot, TimeRange::ALL, false)
-            .fragments_from_blocks(&blocks, fetch, &mut missing)
-            .await?;
+        let fragments = match listing.next_group().and_then(|group| group.rows.as_ref()) {
+            Some(rows) => {
+                Box::pin(self.fetch_rows(listing, &blocks, rows, fetch.ids.len())).await?
+            }
+            None => {
+                let scope = QueryScope::new(&self.context, snapshot, TimeRange::ALL, false);
+                scope.fragments_from_blocks(&blocks, fetch, &mut missing).await?
+            }
+        };
         policy.check_sources(&missing)?;
         Ok(Some(fragments))
+    }
+
+    /// Reads the `rows` of the next `count` traces. This querier does that itself, as it has listed them.
+    async fn fetch_rows(
+        &self,
+        listing: &TraceListing,
+        blocks: &[BlockRef; 1],
+        rows: &CandidateRows,
+        count: usize,
+    ) -> Result<FetchedFragments, ServiceError> {
+        let source = self.context.blocks.sources(blocks).remove(0);
+        let positions = listing.position..listing.position + count;
+        let read = listing.plan.fetch_candidate_rows(source.as_ref(), rows, positions).await;
+        let PartialTraces { traces, summaries, weights } =
+            listing.unless_unreadable(blocks[0].object, read)?;
+        let limit = self.context.config.query.fetched_bytes_max.0;
+        if traces_bytes(&traces) > limit {
+            return Err(QueryError::LimitExceeded { what: "bytes of traces", limit }.into());
+        }
+        Ok(FetchedFragments { traces, summaries, weights, ..FetchedFragments::default() })
     }
 
     /// Reads the heads and the blocks in `range` of a new snapshot. Flushes and merges keep traces in their

@@ -8,7 +8,10 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use clew_catalog::{ObjectKey, ShardId};
-use clew_engine::{ExportPlan, SearchPlan, SplitSet, ValueSelector, decode_ids, encode_ids};
+use clew_engine::{
+    CandidateRows, ExportPlan, QueryError, SearchPlan, SplitSet, ValueSelector, decode_ids,
+    encode_ids,
+};
 use clew_model::{ErrorKind, TenantId, TimeRange, TraceId, UnixNanos};
 use clew_proto::query::v1::{self as query, Cut};
 use clew_runtime::ServiceError;
@@ -58,6 +61,8 @@ pub(super) struct TraceGroup {
     pub(super) range: TimeRange,
     /// In ascending order.
     ids: Vec<TraceId>,
+    /// If set, the other spans of these traces are not needed.
+    pub(super) rows: Option<CandidateRows>,
 }
 
 /// The traces of one tenant that have not been exported yet.
@@ -75,7 +80,7 @@ pub(super) struct TraceListing {
     /// None of them is empty.
     groups: VecDeque<TraceGroup>,
     /// Number of traces of the first group that have been exported.
-    position: usize,
+    pub(super) position: usize,
     /// Number of IDs in all groups.
     listed: usize,
     pub(super) policy: Arc<ExportPolicy>,
@@ -101,7 +106,8 @@ impl TraceListing {
     }
 
     pub(super) fn listed_bytes(&self) -> u64 {
-        (self.listed * size_of::<TraceId>()) as u64
+        let rows = self.groups.iter().flat_map(|group| &group.rows).map(CandidateRows::bytes);
+        (self.listed * size_of::<TraceId>()) as u64 + rows.sum::<u64>()
     }
 
     pub(super) fn memory_bytes(&self) -> u64 {
@@ -127,6 +133,22 @@ impl TraceListing {
             self.listed -= std::mem::take(&mut self.position);
             self.groups.pop_front();
         }
+    }
+
+    /// What this querier has read from a block, or nothing if a sample can do without it.
+    pub(super) fn unless_unreadable<T: Default>(
+        &self,
+        block: ObjectKey,
+        read: Result<T, QueryError>,
+    ) -> Result<T, ServiceError> {
+        read.map_err(ServiceError::from).or_else(|error| {
+            let error = match error.kind {
+                // It is not the export that does not exist.
+                ErrorKind::NotFound => ServiceError { kind: ErrorKind::Unavailable, ..error },
+                _ => error,
+            };
+            self.policy.skip_source("block", format!("block {block}"), error).map(|()| T::default())
+        })
     }
 
     fn add_group(&mut self, mut group: TraceGroup) {
@@ -157,7 +179,7 @@ impl TraceListing {
             let at = self.split.ids().binary_search(id);
             at.is_ok_and(|at| !std::mem::replace(&mut self.is_split_listed[at], true))
         });
-        self.add_group(TraceGroup { origin: TraceOrigin::Split, range, ids });
+        self.add_group(TraceGroup { origin: TraceOrigin::Split, range, ids, rows: None });
     }
 }
 
@@ -281,7 +303,8 @@ impl QueryCoordinator {
             if page.traces.len() < request.limit as usize {
                 let range = TimeRange { start: UnixNanos(oldest), end: UnixNanos(u64::MAX) };
                 let origin = TraceOrigin::Head(ShardId(cut.shard));
-                return Ok(HeadCandidates { whole: TraceGroup { origin, range, ids }, split });
+                let whole = TraceGroup { origin, range, ids, rows: None };
+                return Ok(HeadCandidates { whole, split });
             }
             // The next page includes the oldest start, which further traces may share. An end of
             // zero would mean none.
@@ -302,27 +325,27 @@ impl QueryCoordinator {
         listing.blocks.sort_by_key(|block| view.object(tenant, &block.object).is_some());
         let count = listing.blocks.len().min(BLOCKS_AT_ONCE);
         let sources = self.context.blocks.sources(&listing.blocks[..count]);
-        let mut reads = Vec::new();
+        let (plan, has_logs, mut reads) = (&listing.plan, listing.has_logs, Vec::new());
         for source in &sources {
-            reads.push(listing.plan.find_candidates(source.as_ref()));
+            reads.push(async move {
+                let candidates = plan.find_candidates(source.as_ref()).await?;
+                // Which span gets a log record depends on the others.
+                let rows = match has_logs {
+                    true => None,
+                    false => plan.candidate_rows(source.as_ref(), &candidates).await?,
+                };
+                Ok((candidates, rows))
+            });
         }
         let mut found = Vec::new();
         for (block, read) in listing.blocks.iter().zip(join_all(reads).await) {
-            let read = read.map_err(ServiceError::from).map_err(|error| match error.kind {
-                // It is not the export that does not exist.
-                ErrorKind::NotFound => ServiceError { kind: ErrorKind::Unavailable, ..error },
-                _ => error,
-            });
-            found.push(read.or_else(|error| {
-                let source = format!("block {}", block.object);
-                listing.policy.skip_source("block", source, error).map(|()| Default::default())
-            })?);
+            found.push(listing.unless_unreadable(block.object, read)?);
         }
         let blocks: Vec<BlockRef> = listing.blocks.drain(..count).collect();
-        for (BlockRef { object, block, .. }, candidates) in blocks.into_iter().zip(found) {
+        for (BlockRef { object, block, .. }, (candidates, rows)) in blocks.into_iter().zip(found) {
             let range = TimeRange { start: block.min_time, end: block.time_bound() };
             let ids = candidates.whole.iter().map(|trace| trace.id).collect();
-            listing.add_group(TraceGroup { origin: TraceOrigin::Block(object), range, ids });
+            listing.add_group(TraceGroup { origin: TraceOrigin::Block(object), range, ids, rows });
             listing.add_split(candidates.split.iter().map(|trace| trace.id).collect(), range);
         }
         if !listing.has_blocks() && listing.one_in == 1 && listing.listed < SAMPLED_TRACES_MIN {

@@ -75,8 +75,11 @@ impl PendingSpans {
     /// Reads the next rows, as far as they are on these pages.
     fn read_spans(&mut self, block: &Block, pages: &DecodedPages) -> Result<(), BlockError> {
         for page in pages.values() {
-            while let Some((row, at)) = self.rows.pop_if(|(row, _)| *row < page.rows().end) {
-                self.traces[at].spans.spans.extend(page.span(row, block.records())?);
+            let later = self.rows.partition_point(|(row, _)| *row >= page.rows().end);
+            let rows = self.rows.split_off(later);
+            let spans = page.spans(rows.iter().rev().map(|(row, _)| *row), block.records())?;
+            for ((_, at), span) in rows.into_iter().rev().zip(spans) {
+                self.traces[at].spans.spans.push(span);
             }
         }
         Ok(())

@@ -226,7 +226,7 @@ impl BlockSource {
         })
     }
 
-    pub(super) fn is_deleted(&self, id: &TraceId) -> bool {
+    pub(crate) fn is_deleted(&self, id: &TraceId) -> bool {
         self.block.deleted.binary_search(id).is_ok()
     }
 
