@@ -282,6 +282,12 @@ impl SearchPlan {
         self.0.spans_per_spanset
     }
 
+    /// The fewest spans that a matching trace can have.
+    pub(crate) fn spans_min(&self) -> usize {
+        let pipeline = self.0.selection.pipeline.as_ref();
+        pipeline.and_then(|pipeline| pipeline.spans_min()).map_or(1, |(_, spans)| spans)
+    }
+
     /// Whether a whole trace with this duration in nanoseconds can match.
     pub(crate) fn admits_duration(&self, nanos: u64) -> bool {
         (self.0.selection.min_duration..=self.0.max_duration).contains(&nanos)

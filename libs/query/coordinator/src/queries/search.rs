@@ -96,11 +96,15 @@ impl SnapshotRead for SearchRead<'_> {
     }
 }
 
+/// If the page of a search for the newest traces is full: no trace that starts earlier can get onto it.
+fn page_start(response: &query::SearchResponse, plan: &SearchPlan) -> Option<UnixNanos> {
+    let last = response.traces.get(plan.limit().saturating_sub(1))?;
+    (plan.page().order == SortOrder::NEWEST_FIRST).then_some(UnixNanos(last.start_unix_nanos))
+}
+
 /// Whether no trace that ends before `slice` can get into the response.
 fn has_newest(response: &query::SearchResponse, plan: &SearchPlan, slice: TimeRange) -> bool {
-    let last = response.traces.get(plan.limit().saturating_sub(1));
-    plan.page().order == SortOrder::NEWEST_FIRST
-        && last.is_some_and(|last| last.start_unix_nanos >= slice.start.0)
+    page_start(response, plan).is_some_and(|start| start >= slice.start)
 }
 
 impl QueryCoordinator {

@@ -123,6 +123,24 @@ impl QueryScope<'_> {
         Ok(extents)
     }
 
+    /// Those of the traces that may have a span in the range.
+    pub(crate) async fn traces_with_spans(
+        self,
+        ids: &SplitSet,
+        missing: &mut MissingSources,
+    ) -> ReadResult<SplitSet> {
+        let (blocks, mut found) = (self.blocks(false, missing), Vec::new());
+        let overlaps = |extent: &&SplitTraceExtent| {
+            self.range
+                .overlaps(UnixNanos(extent.start_unix_nanos), UnixNanos(extent.end_unix_nanos))
+        };
+        for ids in ids.ids().chunks(PROBED_IDS_MAX) {
+            let extents = self.extents(&blocks, ids, missing).await?;
+            found.extend(extents.iter().filter(overlaps).filter_map(trace_id));
+        }
+        Ok(found.into_iter().collect())
+    }
+
     /// Those of the traces that may have a fragment in some blocks, or in a head. This opens no block.
     pub(crate) async fn possible_traces(
         self,

@@ -247,7 +247,7 @@ impl SpanSource for BlockSource {
         };
         // Cached, because most searches ask, however little else they read.
         let read = async {
-            let traces = self.look_up(&self.borrow_index().await?, list).await?;
+            let traces = self.look_up(&self.borrow_trace_table().await?, list).await?;
             let bytes = size_of_val(&*traces);
             Ok((traces, bytes))
         };

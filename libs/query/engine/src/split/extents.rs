@@ -126,7 +126,7 @@ impl ExtentSelection {
         at: usize,
         source: &dyn SpanSource,
     ) -> Result<Vec<CandidateTrace>, QueryError> {
-        let selection = match self {
+        let ids = match self {
             ExtentSelection::Possible(ids) if source.as_block().is_some() => {
                 let without_extent =
                     |&id| CandidateTrace::new(0, &TraceExtent { id, start: 0, end: 0, spans: 0 });
@@ -149,17 +149,31 @@ impl ExtentSelection {
                 let wanted = possible.clone();
                 let rootless = source.rootless_traces(Arc::new(move |it| wanted.contains(&it.id)));
                 let rootless = SplitSet::from_iter(rootless.await?.iter().map(|trace| trace.id));
-                let others = possible.ids().iter().copied().filter(|id| !rootless.contains(id));
-                TraceSelection::fragments(others.collect(), Prefilter::All)
+                possible.ids().iter().copied().filter(|id| !rootless.contains(id)).collect()
             }
             ExtentSelection::Traces(ids) | ExtentSelection::Possible(ids) => {
-                TraceSelection::fragments(source.possible_traces(ids).await?, Prefilter::All)
+                source.possible_traces(ids).await?
             }
-            ExtentSelection::Logged(plan, ids) => plan.fragments(ids[at].iter().copied().collect()),
+            ExtentSelection::Logged(plan, ids) => {
+                return select_fragments(source, plan.fragments(ids[at].iter().copied().collect()))
+                    .await;
+            }
         };
-        if selection.split.is_empty() {
-            return Ok(Vec::new());
-        }
-        Ok(source.select(&Arc::new(selection)).await?.split)
+        let Some(block) = source.as_block() else {
+            return select_fragments(source, TraceSelection::fragments(ids, Prefilter::All)).await;
+        };
+        let mut fragments = Box::pin(block.stored_fragments(ids)).await?;
+        fragments.retain(|fragment| !block.is_deleted(&fragment.id));
+        Ok(fragments)
     }
+}
+
+async fn select_fragments(
+    source: &dyn SpanSource,
+    selection: TraceSelection,
+) -> Result<Vec<CandidateTrace>, QueryError> {
+    if selection.split.is_empty() {
+        return Ok(Vec::new());
+    }
+    Ok(source.select(&Arc::new(selection)).await?.split)
 }

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use clew_model::{TimeInterval, TraceId, UnixNanos};
+use clew_model::{TimeInterval, TimeRange, TraceId, UnixNanos};
 use clew_proto::query::v1::{SearchResponse, SplitTraceExtent};
 
 use super::split_set::SplitSet;
@@ -108,6 +108,12 @@ impl JoinedExtent {
         if has_most { self.largest_end } else { self.period.end }
     }
 
+    /// Leaves read one trace horizon around the range. A trace that reaches out of the range may go on
+    /// beyond that.
+    const fn is_complete(&self, range: TimeRange) -> bool {
+        range.start.0 <= self.period.start && self.period.end <= range.end.0
+    }
+
     /// The ranks that the trace may have, or `None` if it is outside of the time range.
     fn rank_bounds(&self, id: TraceId, plan: &SearchPlan) -> Option<RankBounds> {
         let (range, order) = (plan.range(), plan.page().order);
@@ -115,9 +121,7 @@ impl JoinedExtent {
         if !range.overlaps(start, end) {
             return None;
         }
-        // Leaves read one trace horizon around the range. A trace that reaches out of the range may
-        // go on beyond that.
-        let is_complete = range.start <= start && end <= range.end;
+        let is_complete = self.is_complete(range);
         // Of the copies of a span, the one that ends last counts. So the end of the trace is
         // certain, but it may start later than its fragments.
         let may_have_copies = !is_complete || self.spans_min < self.spans_max;
@@ -179,17 +183,24 @@ impl SplitCandidateQueue {
     /// The traces that can still get into `merged`, if there are so many that it pays to
     /// [rank them by all their fragments](Self::rerank).
     pub fn to_rerank(&self, merged: &SearchResponse, plan: &SearchPlan) -> Option<SplitSet> {
-        let threshold = threshold_rank(merged, plan)?;
-        let ahead = self.waiting.iter().filter(|best| **best <= threshold);
+        let threshold = threshold_rank(merged, plan);
+        if threshold.is_none() && plan.spans_min() <= 1 {
+            return None;
+        }
+        let ahead = self.waiting.iter().filter(|best| threshold.is_none_or(|last| **best <= last));
         let ids: SplitSet = ahead.map(|(_, id)| *id).collect();
         (!plan.page().needs_split_extents() && ids.ids().len() > FIRST_BATCH).then_some(ids)
     }
 
     /// Moves back the traces that began long before their matching fragments. `extents` has those of
-    /// `ids` that overlap the time range, so the others are dropped.
+    /// `ids` that overlap the time range, so the others are dropped, as are those with too few spans.
     pub fn rerank(&mut self, ids: &SplitSet, extents: Vec<SplitTraceExtent>, plan: &SearchPlan) {
         let extents = SplitExtents::from_messages(extents);
-        self.waiting.retain(|(_, id)| !ids.contains(id) || extents.0.contains_key(id));
+        let may_match = |of: &JoinedExtent| {
+            of.spans_max as usize >= plan.spans_min() || !of.is_complete(plan.range())
+        };
+        self.waiting
+            .retain(|(_, id)| !ids.contains(id) || extents.0.get(id).is_some_and(may_match));
         for (key, id) in &mut self.waiting {
             let known =
                 extents.0.get(id).map(|extent| plan.page().order.key(extent.latest_start()));

@@ -8,6 +8,9 @@ use super::{BlockRecords, PAGE};
 use crate::encoding::codec::{SectionReader, to_u32};
 use crate::error::BlockError;
 
+/// Few types have more open values than this.
+const OPEN_VALUES_TYPICAL: usize = 4;
+
 /// Parsed types, without the constants that nobody wants.
 #[derive(Debug)]
 pub(super) struct TypeProjection {
@@ -69,7 +72,9 @@ impl TypeProjection {
         };
         let uses = Vec::from_iter(records.shapes.fields().iter().zip(wanted).map(slot_use));
         let mut types = Vec::with_capacity(heads.len());
-        let (mut open_fields, mut wanted_slots) = (Vec::new(), Vec::new());
+        let kept = uses.iter().filter(|of| **of == SlotUse::Kept).count();
+        let mut wanted_slots = Vec::with_capacity(steps.min(kept.saturating_mul(heads.len())));
+        let mut open_fields = Vec::with_capacity(steps.min(OPEN_VALUES_TYPICAL * heads.len()));
         for (shape, scope, fields, mut reader) in heads {
             let (first_open, first_wanted) = (open_fields.len(), wanted_slots.len());
             for field in fields.iter().filter(|field| uses[**field as usize] != SlotUse::None) {

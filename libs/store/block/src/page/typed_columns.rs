@@ -66,20 +66,27 @@ impl TypedRows {
                 &*of_page.insert(TypeProjection::new(used, records, wanted, steps_max)?)
             }
         };
-        let types = rows.iter().map(|row| projection.types.get(*row as usize).cloned());
-        let types = types.collect::<Option<Vec<_>>>().ok_or(corrupt("a type is missing"))?;
+        if rows.iter().any(|row| *row as usize >= projection.types.len()) {
+            return Err(corrupt("a type is missing"));
+        }
+        let types = Vec::from_iter(rows.iter().map(|row| projection.types[*row as usize].clone()));
         if types.iter().map(|of| u64::from(of.steps)).sum::<u64>() > steps_max as u64 {
             return Err(corrupt("it has more values than bytes"));
         }
-        let mut fields = vec![FieldSlots::default(); records.shapes.fields().len()];
+        // The numbers of open values and of wanted ones.
+        let mut counts = vec![(0, 0); records.shapes.fields().len()];
         for of in &types {
-            projection.open_fields(of).iter().for_each(|field| fields[*field as usize].open += 1);
-            for (field, slot) in projection.wanted_slots(of) {
-                fields[*field as usize].slots.push(*slot);
-            }
+            projection.open_fields(of).iter().for_each(|field| counts[*field as usize].0 += 1);
+            projection
+                .wanted_slots(of)
+                .iter()
+                .for_each(|(field, _)| counts[*field as usize].1 += 1);
         }
-        // Caches count the length, not the capacity.
-        fields.iter_mut().for_each(|field| field.slots.shrink_to_fit());
+        let empty = |(open, wanted)| FieldSlots { open, slots: Vec::with_capacity(wanted) };
+        let mut fields = Vec::from_iter(counts.into_iter().map(empty));
+        for (field, slot) in types.iter().flat_map(|of| projection.wanted_slots(of)) {
+            fields[*field as usize].slots.push(*slot);
+        }
         Ok(TypedRows {
             shapes: RowShapes::from_ordinals(types.iter().map(|of| of.shape).collect())?,
             scopes: IntColumnReader::All(types.iter().map(|of| of.scope.into()).collect()),

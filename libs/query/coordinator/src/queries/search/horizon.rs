@@ -5,8 +5,8 @@ use clew_engine::{SplitSet, encode_ids, merge_search};
 use clew_model::TimeRange;
 use clew_proto::query::v1::{SearchRequest, SearchResponse};
 
-use super::has_newest;
 use super::scan::{SearchScan, leaf_cost};
+use super::{has_newest, page_start};
 use crate::error::ReadResult;
 use crate::fanout::leaf_query::SearchLeafQuery;
 use crate::fanout::scope::QueryScope;
@@ -78,8 +78,15 @@ impl SearchScan {
         {
             return Ok(found);
         }
-        let beyond = side.blocks_beyond(scope, missing);
-        let crossing = scope.possible_traces(&beyond, split, missing).await?.union(deferred);
+        let crossing = match page_start(&found, &self.plan) {
+            // Only a trace that starts in the period of the page can still get onto it.
+            Some(start) if scope.range.overlaps(start, start) => {
+                let page = scope.with_range(TimeRange { start, ..scope.range });
+                page.traces_with_spans(split, missing).await?
+            }
+            _ => scope.possible_traces(&side.blocks_beyond(scope, missing), split, missing).await?,
+        };
+        let crossing = crossing.union(deferred);
         if crossing.is_empty() {
             return Ok(found);
         }

@@ -13,7 +13,8 @@ use super::reader::BlockSource;
 use super::reads::ReadPath;
 use super::rows::BlockIndex;
 use crate::metrics::{CountedSpanIds, MetricsPlan};
-use crate::{QueryError, SplitSet};
+use crate::select::RowIndex;
+use crate::{CandidateTrace, QueryError, SplitSet};
 
 /// Up to this many IDs are tested against the filter directly on the async thread.
 const FILTERED_MAX: usize = 10_000;
@@ -135,7 +136,23 @@ impl BlockSource {
         if ids.is_empty() {
             return Ok(Vec::new());
         }
-        let index = self.borrow_index().await?;
+        let index = self.borrow_trace_table().await?;
         self.look_up(&index, move |index| Ok(index.traces().filter_present(ids.ids()))).await
+    }
+
+    /// The fragments that the block has of these traces, including deleted ones.
+    pub(crate) async fn stored_fragments(
+        &self,
+        ids: SplitSet,
+    ) -> Result<Vec<CandidateTrace>, QueryError> {
+        if ids.is_empty() {
+            return Ok(Vec::new());
+        }
+        let find = move |index: &BlockSearcher| {
+            let index = BlockIndex::stored(index);
+            let here = ids.ids().iter().filter_map(|id| index.candidate(index.find(id)?));
+            Ok(Vec::from_iter(here))
+        };
+        self.look_up(&self.borrow_trace_table().await?, find).await
     }
 }

@@ -62,6 +62,21 @@ impl BlockSource {
         Ok(BorrowedIndex { search, block, is_whole })
     }
 
+    /// An index of which only the trace table may be used. That needs no resources, which are most of a
+    /// large tail, and take longer to decode than the table.
+    pub(super) async fn borrow_trace_table(&self) -> Result<BorrowedIndex, QueryError> {
+        if self.tail_parts().is_some() {
+            let block = self.open_around_resources().await?;
+            let is_large = index_length(&block) > self.reader.whole_max;
+            if let Some(search) =
+                block.search_span_attributes(self.part_cache()).filter(|_| is_large)
+            {
+                return Ok(BorrowedIndex { search: Arc::new(search), block, is_whole: false });
+            }
+        }
+        self.borrow_index().await
+    }
+
     /// Runs `work` on the index. If parts were missing, they are read, and `work` runs again.
     pub(super) async fn look_up<R: Send + 'static>(
         &self,

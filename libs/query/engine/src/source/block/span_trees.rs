@@ -14,7 +14,6 @@ use super::cache::CachedPartKind;
 use super::reader::BlockSource;
 use super::rows::BlockIndex;
 use crate::rollup::{SourceSpanTrees, decoded_span_tree, find_span_trees};
-use crate::select::RowIndex;
 use crate::{CandidateTrace, QueryError, SplitSet};
 
 /// Reading a trace from its page costs about as much as reading the names of this many spans from
@@ -38,20 +37,10 @@ impl BlockSource {
         ids: impl IntoIterator<Item = &TraceId>,
         range: Option<TimeRange>,
     ) -> Result<Vec<CandidateTrace>, QueryError> {
-        let mut ids: Vec<TraceId> =
-            ids.into_iter().filter(|id| block.filter().contains(id)).copied().collect();
-        ids.sort_unstable();
-        ids.dedup();
-        let is_near = move |start, end| range.is_none_or(|range| range.overlaps(start, end));
-        if ids.is_empty() {
-            return Ok(Vec::new());
-        }
-        let find = move |index: &BlockSearcher| {
-            let index = BlockIndex::stored(index);
-            let here = ids.iter().filter_map(|id| index.candidate(index.find(id)?));
-            Ok(here.filter(|trace| is_near(trace.start, trace.end)).collect())
-        };
-        self.look_up(&self.borrow_index().await?, find).await
+        let ids = ids.into_iter().filter(|id| block.filter().contains(id)).copied().collect();
+        let mut fragments = self.stored_fragments(ids).await?;
+        fragments.retain(|trace| range.is_none_or(|range| range.overlaps(trace.start, trace.end)));
+        Ok(fragments)
     }
 
     pub(super) async fn read_span_trees(
