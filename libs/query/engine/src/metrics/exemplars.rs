@@ -13,7 +13,7 @@ use clew_traceql::plan::{FieldCondition, Intrinsic, ScopedField, ValuePredicate}
 use clew_traceql::series::{Exemplar, LabelValue};
 use clew_traceql::value::{SpanStatus, Static};
 
-use super::accumulator::GroupKey;
+use super::group_series::GroupKey;
 use super::plan::MetricsPlan;
 use crate::columns::SelectedRows;
 use crate::eval::trace_view::status_from_code;

@@ -7,9 +7,9 @@ use clew_traceql::ast::MetricsFunction;
 use clew_traceql::series::{Exemplar, LabelValue, NAME_LABEL, SeriesLabels, StepSeries};
 use clew_traceql::value::Static;
 
-use super::accumulator::{GroupKey, GroupSeries};
 use super::counts::SpanAggregates;
 use super::exemplars::{ExemplarCandidate, ExemplarSampler};
+use super::group_series::{GroupKey, GroupSeries};
 use super::partition::partition_hash;
 use super::plan::{MetricsPlan, is_duration};
 use super::rollup_selection::is_span_duration;

@@ -10,10 +10,11 @@ use clew_traceql::series::LabelValue;
 use clew_traceql::{ScopedField, Static};
 
 use super::PartialMetrics;
-use super::accumulator::{FoldOp, SeriesAccumulator};
+use super::accumulator::SeriesAccumulator;
 use super::bucket::histogram_bucket;
 use super::counted_spans::CountedSpanIds;
 use super::counts::SpanAggregates;
+use super::group_series::FoldOp;
 use super::plan::MetricsPlan;
 use super::rollup_selection::select_rollup;
 use super::rows::SourceMetrics;

@@ -4,9 +4,9 @@
 use clew_proto::query::v1::{MetricsChunk, MetricsSeries};
 use prost::Message as _;
 
-use super::accumulator::{GroupKey, GroupSeries};
+use super::group_series::{GroupKey, GroupSeries};
 use super::partition::partition_hash;
-use super::wire::{encode_series, malformed_error};
+use super::series_wire::{encode_series, malformed_error};
 use crate::QueryError;
 
 const ZSTD_LEVEL: i32 = 1;

@@ -12,8 +12,9 @@ use clew_traceql::eval::SpanExpression;
 use clew_traceql::plan::{AttributeScope, Intrinsic};
 use clew_traceql::{FieldExpr, FieldRef, ParsedQuery, Prefilter};
 
-use super::accumulator::{FoldOp, SeriesAccumulator, SeriesLimits};
+use super::accumulator::{SeriesAccumulator, SeriesLimits};
 use super::compare::selection::CompareSelection;
+use super::group_series::FoldOp;
 use super::partition::GroupPartition;
 use super::rollup_selection::select_block_rollup;
 use crate::eval::pipeline::{CompiledPipeline, FragmentCondition, as_single_filter};

@@ -8,13 +8,14 @@ use clew_traceql::series::LabelValue;
 use clew_traceql::value::Static;
 use rustc_hash::FxHashMap;
 
-use super::accumulator::{FoldOp, SeriesAccumulator};
+use super::accumulator::SeriesAccumulator;
 use super::bucket::{EXPONENTS, bucket_exponent, histogram_bucket};
 use super::cells::{GroupStepCells, step_extent};
 use super::compare::compare_rows;
 use super::counted_spans::CountedSpanIds;
 use super::counts::SpanAggregates;
 use super::exemplars::{choose_exemplars, error_status_condition, row_position, sample_rows};
+use super::group_series::FoldOp;
 use super::plan::MetricsPlan;
 use super::sample_buffer::SampleBuffer;
 use super::scan::NarrowColumnScan;

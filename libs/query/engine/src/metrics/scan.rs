@@ -11,7 +11,8 @@ use clew_traceql::plan::AttributeScope;
 use clew_traceql::series::LabelValue;
 use clew_traceql::value::Static;
 
-use super::accumulator::{FoldOp, SeriesAccumulator};
+use super::accumulator::SeriesAccumulator;
+use super::group_series::FoldOp;
 use super::lanes::{LANES, LaneCounts, add_each, pad_to_lanes};
 use super::plan::MetricsPlan;
 use super::sample_buffer::{CompactBucket, EncodedSample, SampleBuffer};

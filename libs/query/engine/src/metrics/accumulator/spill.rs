@@ -6,7 +6,7 @@ use super::{CELL_BYTES, SeriesAccumulator, SeriesLimits};
 use crate::QueryError;
 use crate::metrics::packed_groups::{PackedGroups, unpack};
 use crate::metrics::partition::{GroupPartition, partition_hash};
-use crate::metrics::wire::decode_series;
+use crate::metrics::series_wire::decode_series;
 
 /// Maximum size of the groups of a partition in one message.
 const MESSAGE_BYTES_MAX: usize = 48 << 20;
@@ -120,7 +120,8 @@ impl SeriesAccumulator {
         for chunk in self.packed.take_below(end).into_chunks() {
             let hashes = chunk.hash_start..chunk.hash_end;
             for message in unpack(&chunk)? {
-                let (group, series) = decode_series(message, chunk.step_offset, &part)?;
+                let (group, series) =
+                    decode_series(message, chunk.step_offset, self.bounds.steps, self.fold)?;
                 if hashes.contains(&partition_hash(&group).into()) {
                     part.add_series(&group, series)?;
                 }
@@ -157,8 +158,8 @@ mod tests {
     use clew_traceql::series::LabelValue;
     use clew_traceql::value::Static;
 
-    use super::super::FoldOp;
     use super::*;
+    use crate::metrics::group_series::FoldOp;
 
     const BYTES_MAX: usize = 256 << 10;
     const STEPS: u32 = 4;

@@ -11,7 +11,8 @@ use hashbrown::HashMap;
 use super::VALUES_MAX;
 use super::selection::CompareSelection;
 use crate::QueryError;
-use crate::metrics::accumulator::{GroupKey, GroupSeries, SeriesAccumulator};
+use crate::metrics::accumulator::SeriesAccumulator;
+use crate::metrics::group_series::{GroupKey, GroupSeries};
 
 const TYPE_LABEL: &str = "__meta_type";
 const ERROR_LABEL: &str = "__meta_error";
