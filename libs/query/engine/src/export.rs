@@ -114,9 +114,9 @@ impl ExportPlan {
         source.select(self.search.selection()).await
     }
 
-    /// The spans to export from a merged trace, which has the downsampling weight `weight`. It is
-    /// whole, or [partial](PartialTraces) with a `summary`. The spans have the records of `carriers` as
-    /// events, up to `records_max`.
+    /// The spans to export from a merged trace with the downsampling weight `weight`. If the trace is
+    /// [partial](PartialTraces), `summary` describes all of it. Up to `records_max` log records of
+    /// `carriers` are added to the spans as events.
     ///
     /// Every span has its own copy of a selected value, even if that belongs to its resource. Their
     /// bytes are taken from `room`, and the result is `None` if that is not enough.

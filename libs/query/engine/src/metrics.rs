@@ -168,7 +168,8 @@ impl PartialMetrics {
         self.counts.accumulator.scale(|step| factors.get(step as usize).copied().unwrap_or(1.0))
     }
 
-    /// Takes the groups whose hash is below `end`. A result without a partition is copied.
+    /// Removes and returns the groups whose hash is below `end`. If the query is not partitioned,
+    /// this returns a copy of the whole result, because every range of hashes needs it.
     fn take_groups_below(&mut self, end: u64) -> Result<PartialMetrics, QueryError> {
         if self.counts.accumulator.partition().is_none() {
             return Ok(self.clone());

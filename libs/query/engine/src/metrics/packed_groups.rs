@@ -1,5 +1,5 @@
-//! Groups in compressed chunks, each for a range of [hashes](partition_hash). They take about a
-//! tenth of the memory of a hash table, and can be unpacked one range after the other.
+//! Groups in compressed chunks, each for a range of [hashes](partition_hash). They take far less
+//! memory than a hash table, and can be unpacked one range after the other.
 
 use clew_proto::query::v1::{MetricsChunk, MetricsSeries};
 use prost::Message as _;
@@ -112,7 +112,7 @@ impl PackedGroups {
         self.end_within(bytes as u64, |chunk| chunk_bytes(chunk) as u64)
     }
 
-    /// The same for their size before compression.
+    /// Like [`Self::end_within_bytes`], but by the uncompressed size of the chunks.
     pub(super) fn end_within_raw_bytes(&self, bytes: usize) -> Option<u64> {
         self.end_within(bytes as u64, |chunk| chunk.raw_length)
     }

@@ -55,7 +55,7 @@ impl AttributePage {
 }
 
 impl FieldProjection {
-    /// The fields of some attributes, for [`AttributePage`]s with so many `rows` together.
+    /// Selects the fields of some attributes. `rows` is the total row count of the pages to read.
     ///
     /// # Errors
     /// [`BlockError::Corrupt`] when the value dictionary is malformed.

@@ -297,7 +297,7 @@ impl SpanPage {
         self.assemble_row(row, &mut self.cursors_at(row, &records.shapes), records).map(Some)
     }
 
-    /// The spans at some rows of the page. In ascending order, all take one pass over the page.
+    /// The spans at these rows. If the rows are in ascending order, this passes over the page once.
     ///
     /// # Errors
     /// As [`SpanPage::span`], and if a row is not in the page.

@@ -18,7 +18,8 @@ use crate::format::page_entry::PageEntry;
 /// A read parses all types of a block at once if it has at least this many rows for each.
 const ROWS_PER_TYPE_MIN: u64 = 2;
 
-/// If the types of a block have more fields than this together, each page parses its own.
+/// Limits the memory for the parsed types of a block, by their total number of fields. Above it,
+/// types are parsed page by page.
 const BLOCK_STEPS_MAX: usize = 4 << 20;
 
 /// The content of a page, without what the columns section has.
@@ -52,7 +53,7 @@ pub struct FieldProjection {
 }
 
 impl FieldProjection {
-    /// `rows` is the number of rows in the pages that will be read.
+    /// `rows` is the total row count of the pages that the caller will read.
     pub(super) fn new(
         fields: impl Iterator<Item = u32>,
         records: &BlockRecords,

@@ -8,7 +8,7 @@ use super::{BlockRecords, PAGE};
 use crate::encoding::codec::{SectionReader, to_u32};
 use crate::error::BlockError;
 
-/// Few types have more open values than this.
+/// The initial capacity for open values, per type.
 const OPEN_VALUES_TYPICAL: usize = 4;
 
 /// Parsed types, without the constants that nobody wants.

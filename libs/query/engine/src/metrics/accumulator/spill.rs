@@ -14,8 +14,8 @@ const MESSAGE_BYTES_MAX: usize = 48 << 20;
 /// The hash table always gets the memory of the partition divided by this.
 const TABLE_DIVISOR: usize = 4;
 
-/// The chunks that are unpacked together have the memory of the partition divided by this. In a
-/// hash table, they take 4 to 12 times as much.
+/// The uncompressed size of the chunks that are unpacked together is the memory of the partition
+/// divided by this. A hash table of their groups is several times larger.
 const RANGE_DIVISOR: usize = 16;
 
 /// A chunk at the end of a range is unpacked twice, so a range should have many.
