@@ -7,6 +7,7 @@ use clew_model::semconv::SERVICE_NAME;
 use clew_model::wire::WireError;
 use clew_traceql::plan::{AttributeScope, FieldCondition, Prefilter, ScopedField, ValuePredicate};
 use clew_traceql::value::Static;
+use hashbrown::HashMap;
 use memchr::memmem::Finder;
 
 use super::inexact_all_rows;
@@ -100,6 +101,39 @@ fn is_on_service(condition: &Prefilter) -> bool {
     }
 }
 
+/// The name that a condition requires a service to have.
+fn required_service(condition: &Prefilter) -> Option<&str> {
+    match condition {
+        Prefilter::Condition(FieldCondition {
+            field: ScopedField::Attribute(AttributeScope::Resource, name),
+            test: ValuePredicate::Equals(Static::String(text)),
+        }) if **name == *SERVICE_NAME => Some(text),
+        Prefilter::And(parts) => parts.iter().find_map(required_service),
+        _ => None,
+    }
+}
+
+/// The candidates of each service that one of some alternatives requires, so that a list of services
+/// takes one pass over the resources. Empty if the source has no dictionary of services.
+fn candidates_by_service<'a>(
+    source: &impl IndexSource,
+    alternatives: &'a [Prefilter],
+    candidates: &[(u32, RecordMatch)],
+) -> HashMap<&'a str, RecordCandidates> {
+    let names = alternatives.iter().filter_map(required_service);
+    let mut by_service = HashMap::from_iter(names.map(|name| (name, Vec::new())));
+    let Some(services) = source.service_dictionary().filter(|_| !by_service.is_empty()) else {
+        return HashMap::new();
+    };
+    for candidate in candidates {
+        let name = services.service_name(candidate.0);
+        if let Some(own) = name.and_then(|name| by_service.get_mut(&**name)) {
+            own.push(*candidate);
+        }
+    }
+    by_service
+}
+
 fn retain_resources(
     source: &impl IndexSource,
     condition: &Prefilter,
@@ -114,8 +148,10 @@ fn retain_resources(
         Prefilter::Or(parts) => {
             let mut best =
                 vec![RecordMatch::No; source.record_count(RecordKind::Resource) as usize];
+            let by_service = candidates_by_service(source, parts, candidates);
             for part in parts {
-                let mut undecided = candidates.clone();
+                let own = required_service(part).and_then(|name| by_service.get(name));
+                let mut undecided = own.unwrap_or(candidates).clone();
                 undecided.retain(|(ordinal, passed)| best[*ordinal as usize] < *passed);
                 retain_resources(source, part, &mut undecided);
                 undecided.into_iter().for_each(|(ordinal, passed)| best[ordinal as usize] = passed);

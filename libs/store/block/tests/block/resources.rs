@@ -46,4 +46,10 @@ fn conditions_are_combined_for_each_resource() {
     check(&[&either], |n| n % 50 == 1 || n % 3 == 1, false);
     check(&[&either, &zone], |n| n % 3 == 1, true);
     check(&[&service, &either], |n| n % 50 == 1, false);
+    let named = |name| equals("service.name", name);
+    let in_zone = Prefilter::And(vec![zone.clone(), named("2")]);
+    let listed =
+        Prefilter::Or(vec![named("1"), in_zone, named("50"), named("1"), equals("pod", "7")]);
+    check(&[&listed], |n| n % 50 == 1 || n % 150 == 52 || *n == 7, true);
+    check(&[&listed, &zone], |n| [1, 52].contains(&(n % 150)) || *n == 7, true);
 }
