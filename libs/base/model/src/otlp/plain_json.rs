@@ -4,11 +4,10 @@
 //! The text is written directly, because a tree of values takes dozens of times the memory.
 
 use std::collections::BTreeMap;
-use std::fmt::Write as _;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use serde_json::Value;
+use serde::Serialize;
 
 use super::request::VALUE_DEPTH_MAX;
 use super::view::{AnyValueView, KeyValueView, array_elements, list_entries};
@@ -19,8 +18,7 @@ use crate::wire::WireError;
 /// # Errors
 /// [`WireError`] if it is damaged.
 pub fn format_value(value: AnyValueView<'_>) -> Result<String, WireError> {
-    let mut out = String::new();
-    write_value(value, VALUE_DEPTH_MAX, &mut out).map(|()| out)
+    collect_text(|out| write_value(value, VALUE_DEPTH_MAX, out))
 }
 
 /// Attributes as an object. If a name occurs several times, the last value counts.
@@ -30,18 +28,26 @@ pub fn format_value(value: AnyValueView<'_>) -> Result<String, WireError> {
 pub fn format_attributes<'a>(
     attributes: impl Iterator<Item = Result<KeyValueView<'a>, WireError>>,
 ) -> Result<String, WireError> {
-    let mut out = String::new();
-    write_object(attributes, VALUE_DEPTH_MAX, &mut out).map(|()| out)
+    collect_text(|out| write_object(attributes, VALUE_DEPTH_MAX, out))
+}
+
+fn collect_text(
+    write: impl FnOnce(&mut Vec<u8>) -> Result<(), WireError>,
+) -> Result<String, WireError> {
+    let mut out = Vec::new();
+    write(&mut out)?;
+    // JSON is always valid UTF-8.
+    Ok(String::from_utf8(out).unwrap_or_default())
 }
 
 fn write_value(
     value: AnyValueView<'_>,
     depth_left: u32,
-    out: &mut String,
+    out: &mut Vec<u8>,
 ) -> Result<(), WireError> {
     let depth_left = depth_left.checked_sub(1).ok_or(WireError::TooDeep)?;
     match value {
-        AnyValueView::Empty => out.push_str("null"),
+        AnyValueView::Empty => out.extend(b"null"),
         AnyValueView::String(text) => write_scalar(text, out),
         AnyValueView::Bool(truth) => write_scalar(truth, out),
         AnyValueView::Int(number) => write_scalar(number, out),
@@ -49,12 +55,12 @@ fn write_value(
         AnyValueView::Double(number) => write_scalar(number.to_string(), out),
         AnyValueView::Bytes(bytes) => write_scalar(BASE64.encode(bytes), out),
         AnyValueView::Array(raw) => {
-            out.push('[');
+            out.push(b'[');
             for (at, element) in array_elements(raw).enumerate() {
-                out.extend((at > 0).then_some(','));
+                out.extend((at > 0).then_some(b','));
                 write_value(element?, depth_left, out)?;
             }
-            out.push(']');
+            out.push(b']');
         }
         AnyValueView::KeyValueList(raw) => write_object(list_entries(raw), depth_left, out)?,
     }
@@ -64,7 +70,7 @@ fn write_value(
 fn write_object<'a>(
     entries: impl Iterator<Item = Result<KeyValueView<'a>, WireError>>,
     depth_left: u32,
-    out: &mut String,
+    out: &mut Vec<u8>,
 ) -> Result<(), WireError> {
     let (mut distinct, mut positions) = (Vec::new(), BTreeMap::new());
     for entry in entries {
@@ -75,18 +81,18 @@ fn write_object<'a>(
             None => distinct.push(entry),
         }
     }
-    out.push('{');
+    out.push(b'{');
     for (at, KeyValueView { key, value }) in distinct.into_iter().enumerate() {
-        out.extend((at > 0).then_some(','));
+        out.extend((at > 0).then_some(b','));
         write_scalar(key, out);
-        out.push(':');
+        out.push(b':');
         write_value(value, depth_left, out)?;
     }
-    out.push('}');
+    out.push(b'}');
     Ok(())
 }
 
-fn write_scalar(scalar: impl Into<Value>, out: &mut String) {
-    // Writing to a string does not fail.
-    let _ = write!(out, "{}", scalar.into());
+fn write_scalar(scalar: impl Serialize, out: &mut Vec<u8>) {
+    // Writing a scalar to memory does not fail.
+    let _ = serde_json::to_writer(out, &scalar);
 }
