@@ -52,9 +52,9 @@ pub use metrics::{
 pub use plan::{IndexedSearch, SearchPlan, ValueSelector, may_look_for_id};
 pub use projection::{Projection, merge_projections};
 pub use rollup::{
-    DELETED_NAME, DeletedNames, IndexRollup, LocatedFailure, PartialRollup, RecountedCalls,
-    RollupPlan, RollupSum, SourceSpanTrees, count_span_trees, count_trace, count_trace_with_logs,
-    encode_rollup_options, locate_failures, recount_calls,
+    CountedFailure, DELETED_NAME, DeletedNames, IndexRollup, LocatedFailure, PartialRollup,
+    RecountedCalls, RollupPlan, RollupSum, SourceSpanTrees, count_failures, count_span_trees,
+    count_trace, count_trace_with_logs, encode_rollup_options, locate_failures, recount_calls,
 };
 pub use search::deadline::{SLOW_BLOCKS_MAX, SearchDeadline};
 pub use search::merge::{merge_search, merge_traces};

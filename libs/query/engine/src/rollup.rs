@@ -25,7 +25,7 @@ use clew_runtime::memory_budget;
 use futures::stream::{self, StreamExt};
 
 pub use self::deleted_names::{DELETED_NAME, DeletedNames};
-pub use self::failures::{LocatedFailure, locate_failures};
+pub use self::failures::{CountedFailure, LocatedFailure, count_failures, locate_failures};
 pub(crate) use self::plan::decode_rollup_options;
 pub use self::plan::{RollupPlan, encode_rollup_options};
 pub use self::remote_endpoints::{RecountedCalls, recount_calls};

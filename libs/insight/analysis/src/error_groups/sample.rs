@@ -13,7 +13,7 @@ use clew_block::StepGrid;
 use clew_coordinator::queries::export::{ExportBatch, ExportStep};
 use clew_coordinator::request::SearchRequest;
 use clew_diagnose::errors::{ErrorGrouper, ErrorPeriod, FailureCount};
-use clew_engine::{LocatedFailure, locate_failures};
+use clew_engine::{CountedFailure, count_failures};
 use clew_model::otlp::view::status;
 use clew_model::{TimeInterval, Trace};
 use clew_rollup::{Minute, RollupOptions, RollupSelection, RollupSeries, SeriesFamily};
@@ -140,7 +140,7 @@ impl ErrorScan<'_> {
             for (found, weight) in
                 self.reader.compute(move || batch_failures(batch, &options)).await?
             {
-                let LocatedFailure { series, minute, exemplar, .. } = &found;
+                let CountedFailure { series, minute, exemplar, .. } = &found;
                 if minutes.contains(minute)
                     && stratum.contains(&series.service.name)
                     && self.request.selects(series)
@@ -171,14 +171,14 @@ impl ErrorScan<'_> {
 }
 
 /// The failures of whole traces, each with the weight of its span.
-fn batch_failures(batch: ExportBatch, options: &RollupOptions) -> Vec<(LocatedFailure, f64)> {
+fn batch_failures(batch: ExportBatch, options: &RollupOptions) -> Vec<(CountedFailure, f64)> {
     let mut failures = Vec::new();
     for (id, spans) in batch.traces {
         let (spans, weights): (Vec<_>, Vec<f64>) =
             spans.into_iter().map(|span| (span.span, span.weight)).unzip();
         // The export has parsed the same bytes.
-        for found in locate_failures(&Trace { id, spans }, options).unwrap_or_default() {
-            let weight = weights[found.failure.span];
+        for found in count_failures(&Trace { id, spans }, options).unwrap_or_default() {
+            let weight = weights[found.span];
             failures.push((found, weight));
         }
     }

@@ -31,6 +31,16 @@ pub struct LocatedFailure {
     pub exemplar: FailureExemplar,
 }
 
+/// A failure without its texts.
+#[derive(Debug, Clone)]
+pub struct CountedFailure {
+    /// The position of the span in its trace.
+    pub span: usize,
+    pub series: FailureSeries,
+    pub minute: Minute,
+    pub exemplar: FailureExemplar,
+}
+
 /// The log records of a visit, each with the position of its span.
 type VisitRecords = BTreeMap<LogRecordDigest, (usize, ErrorDescription)>;
 
@@ -78,22 +88,8 @@ pub fn locate_failures(
     options: &RollupOptions,
 ) -> Result<Vec<LocatedFailure>, WireError> {
     let view = TraceView::new(trace)?;
-    if view.spans().iter().all(|span| span.status_code != status::ERROR) {
-        return Ok(Vec::new());
-    }
-    let families = FamilySet::from_slice(&[SeriesFamily::Failures]);
-    // Earlier rules count no failures.
-    let rules = options.rules.max(CountingRules::V2);
-    let mut builder = RollupBuilder::new(RollupSelection { families, ..RollupSelection::STORED })
-        .with_options(options.with_rules(rules));
-    let spans = rollup_spans(trace, &view, &mut builder);
-    let (ids, mut errors) = read_errors(trace, &view, &builder);
-    for (id, span) in
-        ids.iter().zip(view.spans()).filter(|(_, span)| span.status_code != status::ERROR)
-    {
-        errors.add_records(*id, span);
-    }
-    let origins = builder.add_failed_trace(&spans, &ids, &errors);
+    let Some((builder, origins)) = find_origins(&view, options) else { return Ok(Vec::new()) };
+    let rules = failure_rules(options);
     let (records, mut logs) = (read_records(&view, &builder, rules), BTreeMap::new());
     let locate = |origin: &FailureOrigin| {
         let (visit, series) = (builder.visit_of(origin.span), builder.failure_series(origin));
@@ -122,6 +118,51 @@ pub fn locate_failures(
         LocatedFailure { failure, series, minute: origin.minute, exemplar: origin.exemplar }
     };
     Ok(origins.iter().map(locate).collect())
+}
+
+/// Like [`locate_failures`], for callers that need no texts.
+///
+/// # Errors
+/// [`WireError`] if its bytes are damaged.
+pub fn count_failures(
+    trace: &Trace,
+    options: &RollupOptions,
+) -> Result<Vec<CountedFailure>, WireError> {
+    let Some((builder, origins)) = find_origins(&TraceView::new(trace)?, options) else {
+        return Ok(Vec::new());
+    };
+    let count = |origin: &FailureOrigin| {
+        let FailureOrigin { span, minute, exemplar, .. } = *origin;
+        CountedFailure { span, series: builder.failure_series(origin), minute, exemplar }
+    };
+    Ok(origins.iter().map(count).collect())
+}
+
+/// Rules before V2 count no failures.
+fn failure_rules(options: &RollupOptions) -> CountingRules {
+    options.rules.max(CountingRules::V2)
+}
+
+/// The failures of a trace, and the builder that has their names. `None` if no span has failed.
+fn find_origins(
+    view: &TraceView<'_>,
+    options: &RollupOptions,
+) -> Option<(RollupBuilder, Vec<FailureOrigin>)> {
+    if view.spans().iter().all(|span| span.status_code != status::ERROR) {
+        return None;
+    }
+    let families = FamilySet::from_slice(&[SeriesFamily::Failures]);
+    let mut builder = RollupBuilder::new(RollupSelection { families, ..RollupSelection::STORED })
+        .with_options(options.with_rules(failure_rules(options)));
+    let spans = rollup_spans(view.trace(), view, &mut builder);
+    let (ids, mut errors) = read_errors(view.trace(), view, &builder);
+    for (id, span) in
+        ids.iter().zip(view.spans()).filter(|(_, span)| span.status_code != status::ERROR)
+    {
+        errors.add_records(*id, span);
+    }
+    let origins = builder.add_failed_trace(&spans, &ids, &errors);
+    Some((builder, origins))
 }
 
 fn read_records(
