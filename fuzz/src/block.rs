@@ -163,7 +163,7 @@ fn read_pages(block: &Block, bytes: &Bytes) {
         let (packed, columns) = (slice(bytes, &entry.bytes), slice(bytes, &entry.columns));
         if let Ok(page) = block.page(at, &packed, &columns) {
             let _ = page.all_traces(block.records());
-            let _ = page.span(page.rows().end.saturating_sub(1), block.records());
+            let _ = page.spans(page.rows().last(), block.records());
             page.rows_with_text("url", "postgres://shop:0@db", block.records());
         }
     }

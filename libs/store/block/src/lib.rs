@@ -69,8 +69,8 @@ pub use memtable::{
 };
 pub use merge::{BlockMerger, MergeInputError, MergeStep, MergedTrace, PageRequest};
 pub use page::{
-    AttributePage, AttributeSelection, BlockRecords, FieldProjection, PageAttributeReader,
-    PageDirectory, PageScanner, SpanPage, ValueDictionary,
+    AttributePage, AttributeSelection, BlockRecords, PageAttributeReader, PageDirectory,
+    PageScanner, SpanPage, ValueDictionary,
 };
 pub use reader::{Block, BlockTraceIds, KeyCost, SearchSections, SplitIds};
 pub use rollup_columns::{RollupColumns, RollupRow, RollupValueVisitor};

@@ -404,12 +404,9 @@ fn values_in_page(
         values.extend(texts.into_iter().map(Static::String));
         return Ok(());
     }
-    for row in rows.range(page.rows()) {
-        if let Some(span) = page.span(row, block.records())? {
-            // Only the span matters: its values do not depend on the trace ID.
-            let trace = Trace { id: TraceId([0; 16]), spans: vec![span] };
-            collect_long_values(&trace, field, values);
-        }
+    for span in page.spans(rows.range(page.rows()), block.records())? {
+        // Only the span matters: its values do not depend on the trace ID.
+        collect_long_values(&Trace { id: TraceId([0; 16]), spans: vec![span] }, field, values);
     }
     Ok(())
 }

@@ -4,6 +4,7 @@ use bytes::Bytes;
 use clew_model::otlp::{AnyValueView, KeyValueView, LinkView, SpanView};
 use clew_model::wire::{ProtobufReader, WireError, WireValue};
 use clew_traceql::plan::AttributeScope;
+use hashbrown::HashSet;
 
 use super::fields::{FieldSelection, PageFields};
 use super::read_values::FieldValues;
@@ -32,7 +33,9 @@ pub(crate) fn visit_shared_values(
 ) -> Result<(), BlockError> {
     let dictionary = records.values.open()?;
     for (at, field) in records.shapes.fields().iter().enumerate() {
-        let Some(values) = dictionary.field(at).filter(|values| values.len() > 0) else { continue };
+        let Some(values) = dictionary.fields.get(at).filter(|values| values.len() > 0) else {
+            continue;
+        };
         if !begin_field(field, sink) {
             continue;
         }
@@ -58,14 +61,22 @@ pub(crate) fn visit_page_values(
     sink: &mut impl FieldValueSink,
 ) -> Result<(), BlockError> {
     let page = PageFields::read(packed, entry, records, FieldSelection::OwnValues)?;
-    let counts = page.shapes.values_before(page.shapes.len(), &records.shapes);
-    let mut needs_spans = false;
-    for ((field, values), count) in records.shapes.fields().iter().zip(&page.columns).zip(counts) {
-        match values {
-            FieldValues::Bytes(values) if field.encoding == FieldEncoding::Raw => {
-                values.visit_distinct(|raw| needs_spans |= visit_links(raw, sink) != Ok(true));
+    let (shapes, mut needs_spans) = (&*records.shapes, false);
+    let mut is_used = vec![false; shapes.fields().len()];
+    for shape in HashSet::<u32>::from_iter(page.rows.all().iter().map(|row| row.shape)) {
+        shapes.shape(shape).into_iter().flatten().for_each(|field| is_used[*field as usize] = true);
+    }
+    for ((ordinal, field), column) in (0..).zip(shapes.fields()).zip(&page.columns) {
+        match field.encoding {
+            _ if !is_used[ordinal as usize] => {}
+            FieldEncoding::Raw => {
+                let mut strings = page.strings(ordinal);
+                page.visit_values(ordinal, shapes, |_, location| {
+                    needs_spans |=
+                        strings.get(location).is_none_or(|raw| visit_links(raw, sink) != Ok(true));
+                });
             }
-            _ if count > 0 && begin_field(field, sink) => visit_column(field, values, count, sink),
+            _ if begin_field(field, sink) => visit_column(field, &column.own, sink),
             _ => {}
         }
     }
@@ -91,29 +102,14 @@ fn begin_field(field: &ShapeField, sink: &mut impl FieldValueSink) -> bool {
     true
 }
 
-fn visit_column(
-    field: &ShapeField,
-    values: &FieldValues,
-    count: usize,
-    sink: &mut impl FieldValueSink,
-) {
+fn visit_column(field: &ShapeField, values: &FieldValues, sink: &mut impl FieldValueSink) {
     match values {
         FieldValues::Empty if field.encoding.column_type() == ColumnType::Empty => {
             sink.add_value(&AnyValueView::Bool(field.encoding == FieldEncoding::True));
         }
         FieldValues::Empty => {}
         FieldValues::Bytes(values) => values.visit_distinct(|it| visit_string(field, it, sink)),
-        FieldValues::Ints(numbers) => {
-            let distinct = numbers.distinct_count();
-            let get =
-                |at| if distinct.is_some() { numbers.distinct_at(at) } else { numbers.get(at) };
-            let mut before = None;
-            for number in (0..distinct.unwrap_or(count)).map_while(get) {
-                if before.replace(number) != Some(number) {
-                    visit_number(field, number, sink);
-                }
-            }
-        }
+        FieldValues::Ints(numbers) => numbers.visit_distinct(|it| visit_number(field, it, sink)),
     }
 }
 

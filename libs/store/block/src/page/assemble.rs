@@ -1,19 +1,16 @@
 //! Reassembles a span from its shape and values: the inverse of [`super::shred`].
 
-use std::ops::Range;
 use std::sync::Arc;
 
-use clew_model::TraceId;
 use clew_model::wire::{
     bytes_field_len, put_bytes_field, put_fixed32_field, put_fixed64_field, put_len_header,
     put_varint_field, varint_len,
 };
 
-use super::read_values::StringColumnReader;
-use super::shapes::{ColumnType, FieldEncoding, ShapeField, SpanShapes};
+use super::fields::missing_value_error;
+use super::read_values::StoredString;
+use super::shapes::{ColumnType, FieldEncoding, ShapeField};
 use super::shred::ColumnarFields;
-use super::{PAGE, SpanPage};
-use crate::columns::ParentLocation;
 use crate::error::BlockError;
 
 /// Room for an event is reserved at once, so that its buffer rarely grows.
@@ -32,14 +29,6 @@ impl AttributeSelection<'_> {
         let AttributeSelection::Named(names) = self else { return true };
         !field.encoding.is_attribute() || names.iter().any(|name| *name.as_bytes() == *field.name)
     }
-}
-
-/// A trace, or the part of it that is in one page.
-#[derive(Debug, Clone)]
-pub(super) struct PageTraceRows {
-    pub(super) id: TraceId,
-    pub(super) start: u64,
-    pub(super) rows: Range<u32>,
 }
 
 /// A byte string that may not be contiguous in memory.
@@ -64,95 +53,15 @@ pub(crate) trait FieldValueSource {
     fn next_int(&mut self, field: u32) -> Result<i64, BlockError>;
 }
 
-/// The columns of a page, and the position of the next value in each.
-struct ColumnCursors<'a> {
-    page: &'a SpanPage,
-    cursors: &'a mut [usize],
-}
-
-/// A reference to a value that is known to exist in a string column.
-struct StringSlice<'a> {
-    strings: &'a StringColumnReader,
-    at: usize,
-    length: usize,
-}
-
-impl ByteString for StringSlice<'_> {
+impl ByteString for StoredString<'_> {
     #[inline]
     fn length(&self) -> usize {
-        self.length
+        self.len()
     }
 
     #[inline]
     fn append_to(&self, out: &mut Vec<u8>) {
-        // This cannot fail, since its length was found.
-        let _ = self.strings.append(self.at, out);
-    }
-}
-
-pub(super) const fn missing_value_error() -> BlockError {
-    BlockError::corrupt(PAGE, "a value is missing")
-}
-
-impl SpanPage {
-    /// Appends the span of a row of `trace`. `cursors` point at its values, and move past them.
-    pub(super) fn append_span(
-        &self,
-        out: &mut Vec<u8>,
-        trace: &PageTraceRows,
-        row: u32,
-        cursors: &mut [usize],
-        shapes: &SpanShapes,
-        attributes: AttributeSelection<'_>,
-    ) -> Result<(), BlockError> {
-        let shape = self.shape_at((row - self.first_row) as usize);
-        let steps = shape.and_then(|shape| shapes.shape(shape)).unwrap_or_default();
-        let columnar = self.columnar_fields(trace, row).ok_or_else(missing_value_error)?;
-        let mut values = ColumnCursors { page: self, cursors };
-        assemble_span(out, steps, shapes.fields(), attributes, &columnar, &mut values)
-    }
-
-    fn columnar_fields(&self, trace: &PageTraceRows, row: u32) -> Option<ColumnarFields> {
-        let chunk = &self.chunk;
-        let start = trace.start.saturating_add(chunk.start_in_trace(row)?);
-        Some(ColumnarFields {
-            trace_id: trace.id.0,
-            span_id: chunk.span_id(row)?,
-            parent: match chunk.parent(row) {
-                Some(ParentLocation::Row(parent)) => chunk.span_id(parent),
-                _ => None,
-            },
-            start,
-            end: start.saturating_add(chunk.duration(row)?),
-            kind: chunk.kind(row)?,
-            status: chunk.status(row)?,
-        })
-    }
-}
-
-impl ColumnCursors<'_> {
-    #[inline]
-    fn advance(&mut self, field: u32) -> Result<usize, BlockError> {
-        let cursor = self.cursors.get_mut(field as usize).ok_or_else(missing_value_error)?;
-        *cursor += 1;
-        Ok(*cursor - 1)
-    }
-}
-
-impl<'a> FieldValueSource for ColumnCursors<'a> {
-    type String = StringSlice<'a>;
-
-    #[inline]
-    fn next_string(&mut self, field: u32) -> Result<StringSlice<'a>, BlockError> {
-        let at = self.advance(field)?;
-        let strings = self.page.strings(field)?;
-        Ok(StringSlice { strings, at, length: strings.length(at).ok_or_else(missing_value_error)? })
-    }
-
-    #[inline]
-    fn next_int(&mut self, field: u32) -> Result<i64, BlockError> {
-        let at = self.advance(field)?;
-        self.page.ints(field)?.get(at).ok_or_else(missing_value_error)
+        self.append(out);
     }
 }
 

@@ -1,6 +1,5 @@
 //! Copies traces from an input page to an output page, column by column, and indexes their values.
-//! Spans are neither assembled nor shredded, and a dictionary-encoded value is looked up once per
-//! page.
+//! Spans are neither assembled nor shredded, and the term of a value that recurs is looked up once.
 //!
 //! The output is byte-identical to writing the decoded spans. So everything that depends on a
 //! span's encoding (its size, raw fields) is computed here.
@@ -16,12 +15,14 @@ use clew_model::otlp::view::status;
 use clew_model::wire::{WireError, bytes_field_len};
 
 use self::plan::{NONE, RowCopyPlan};
-use self::source::{CopiedValue, DictionaryValueInfo, resolve_bytes};
-use super::assemble::{AttributeSelection, PageTraceRows, missing_value_error};
+use self::source::{CopiedValue, KnownTerm, RowValue};
+use super::assemble::AttributeSelection;
 use super::decode::PageCursor;
+use super::field_column::ValueMemo;
+use super::fields::{PageTraceRows, missing_value_error};
 use super::shapes::{ColumnType, FieldEncoding, SpanShapes};
 use super::write::{PageTrace, PagesWriter};
-use super::{BlockRecords, PAGE, SpanPage};
+use super::{BlockRecords, SpanPage};
 use crate::columns::{ColumnRow, ParentLocation, UnpackedRows};
 use crate::encoding::codec::to_u32;
 use crate::error::BlockError;
@@ -39,17 +40,16 @@ pub(crate) struct RowCopier {
     page: Option<Arc<SpanPage>>,
     cursor: PageCursor,
     columns: UnpackedRows,
-    /// For each input field, the terms of the current page's dictionary values.
-    fields: Vec<Vec<DictionaryValueInfo>>,
+    /// Indexed by input field.
+    terms: Vec<ValueMemo<KnownTerm>>,
     /// The start of the current trace.
     start: u64,
     /// Its first row in the input block.
     first_row: u32,
     /// Its rows.
     rows: Vec<CopiedRow>,
-    /// Their values, field by field: a dictionary ordinal, or else a string's position or an
-    /// integer's bits.
-    values: Vec<u64>,
+    /// Their values, field by field.
+    values: Vec<RowValue>,
     /// The bytes of the rows that had to be assembled.
     assembled: Vec<u8>,
     /// A buffer for a value that is not stored contiguously.
@@ -92,7 +92,8 @@ impl RowCopier {
         self.assembled.clear();
         let mut size = 0usize;
         for at in rows.clone() {
-            let shape = page.shape_at(at).ok_or_else(missing_value_error)?;
+            let stored = page.fields.rows.all().get(at).ok_or_else(missing_value_error)?;
+            let (shape, scope) = (stored.shape, stored.scope);
             let plan = self.plan(shape, shapes)?;
             let (mut is_plain, mut is_root) = (plan.is_plain, plan.is_root);
             let has_parent = plan.has_parent;
@@ -103,21 +104,18 @@ impl RowCopier {
             let columns = self.columns.row(row).ok_or_else(missing_value_error)?;
             // The rollup needs the error of a failed span.
             if !is_plain || i32::from(columns.status) == status::ERROR {
-                assembled = self.assemble_span(page, part, row, shape, shapes)?;
+                assembled = self.assemble_span(page, part, shapes)?;
                 let view = SpanView::parse(&self.assembled[assembled.clone()])?;
                 is_root = view.parent().is_none();
             }
             size = size.saturating_add(length);
-            self.cursor.row_offset = at + 1;
             if has_parent && !matches!(columns.parent, ParentLocation::Row(_)) {
                 return Err(missing_value_error());
             }
-            let missing = || BlockError::corrupt(PAGE, "a span has no resource or scope");
-            let scope = page.scopes.get(at).and_then(|scope| u32::try_from(scope).ok());
             self.rows.push(CopiedRow {
                 // The input may only have an estimate.
                 columns: ColumnRow { size: length as u64, ..columns },
-                scope: scope.ok_or_else(missing)?,
+                scope,
                 is_root,
                 shape,
                 values,
@@ -181,8 +179,8 @@ impl RowCopier {
             return;
         }
         self.cursor = PageCursor::default();
-        self.fields.iter_mut().for_each(Vec::clear);
-        self.fields.resize_with(shapes.fields().len(), Vec::new);
+        self.terms.iter_mut().for_each(ValueMemo::turn_page);
+        self.terms.resize_with(shapes.fields().len(), ValueMemo::default);
         page.chunk.unpack(&mut self.columns);
         self.page = Some(Arc::clone(page));
     }
@@ -197,11 +195,8 @@ impl RowCopier {
     ) -> Result<usize, BlockError> {
         let plan = self.plans[shape as usize].as_ref().ok_or_else(missing_value_error)?;
         let (mut length, mut event) = (0usize, None);
+        let mut values = page.row_values(&mut self.cursor)?;
         for step in &plan.steps {
-            let next =
-                self.cursor.next.get_mut(step.from as usize).ok_or_else(missing_value_error)?;
-            let at = *next;
-            *next += 1;
             let bytes = match step.encoding.column_type() {
                 ColumnType::Empty => match step.encoding {
                     FieldEncoding::Event => {
@@ -216,30 +211,23 @@ impl RowCopier {
                     _ => step.length(),
                 },
                 ColumnType::Bytes => {
-                    let strings = page.strings(step.from)?;
-                    let number = strings.ordinal_at(at);
-                    let value = number.unwrap_or(at) as u64;
-                    self.values.push(value);
+                    let (location, string) =
+                        values.read_string(step.from).ok_or_else(missing_value_error)?;
+                    self.values.push(RowValue { location, number: 0 });
                     if step.encoding == FieldEncoding::Raw && *is_plain {
-                        let raw = resolve_bytes(strings, value, &mut self.value)?;
-                        *is_plain =
-                            StandaloneFieldTerm::read(raw) != StandaloneFieldTerm::NeedsWholeSpan;
+                        let term = StandaloneFieldTerm::read(string.bytes(&mut self.value));
+                        *is_plain = term != StandaloneFieldTerm::NeedsWholeSpan;
                     }
-                    let length = match number {
-                        Some(number) => strings.value_by_ordinal(number).map(<[u8]>::len),
-                        None => strings.length(at),
-                    };
-                    step.bytes_length(length.ok_or_else(missing_value_error)?)
+                    step.bytes_length(string.len())
                 }
                 ColumnType::Ints => {
-                    let ints = page.ints(step.from)?;
-                    let value = ints.get(at).ok_or_else(missing_value_error)?;
+                    let (location, value) =
+                        values.read_int(step.from).ok_or_else(missing_value_error)?;
                     if step.encoding == FieldEncoding::Flags && u32::try_from(value).is_err() {
                         return Err(missing_value_error());
                     }
                     *is_root |= step.encoding == FieldEncoding::ParentElsewhere && value == 0;
-                    let ordinal = ints.ordinal_at(at).map(|ordinal| ordinal as u64);
-                    self.values.push(ordinal.unwrap_or(value.cast_unsigned()));
+                    self.values.push(RowValue { location, number: value });
                     step.int_length(value)
                 }
             };
@@ -253,19 +241,16 @@ impl RowCopier {
         &mut self,
         page: &SpanPage,
         part: &PageTraceRows,
-        row: u32,
-        shape: u32,
         shapes: &SpanShapes,
     ) -> Result<Range<usize>, BlockError> {
-        let cursors = &mut self.cursor.next;
-        // Only the cursors of fields with values go back, because assembling advances no others.
-        for step in shapes.shape(shape).unwrap_or_default() {
-            let field = shapes.fields().get(*step as usize).ok_or_else(missing_value_error)?;
-            cursors[*step as usize] -=
-                usize::from(field.encoding.column_type() != ColumnType::Empty);
+        let (rows, cursor) = (&page.fields.rows, &mut self.cursor);
+        cursor.row_offset -= 1;
+        for field in rows.open_fields(&rows.all()[cursor.row_offset], shapes) {
+            // A forged type may have had fewer open values than it seemed to.
+            cursor.next[*field as usize] = cursor.next[*field as usize].saturating_sub(1);
         }
         let start = self.assembled.len();
-        page.append_span(&mut self.assembled, part, row, cursors, shapes, AttributeSelection::All)?;
+        page.append_span(&mut self.assembled, part, cursor, shapes, AttributeSelection::All)?;
         Ok(start..self.assembled.len())
     }
 
@@ -285,8 +270,8 @@ impl RowCopier {
             return Ok("");
         };
         let value = *self.values.get(row.values + at).ok_or_else(missing_value_error)?;
-        let name = resolve_bytes(page.strings(step.from)?, value, &mut self.value)?;
-        std::str::from_utf8(name).map_err(|_| WireError::NotUtf8(5).into())
+        let name = page.fields.string(step.from, value.location).ok_or_else(missing_value_error)?;
+        std::str::from_utf8(name.bytes(&mut self.value)).map_err(|_| WireError::NotUtf8(5).into())
     }
 
     /// Writes the current rows to the open page and their terms to `terms`. Returns the number of
@@ -351,12 +336,11 @@ impl RowCopier {
                 column => {
                     event_has_name |= step.encoding == FieldEncoding::EventName;
                     let value = *values.next().ok_or_else(missing_value_error)?;
-                    let dictionary = &mut self.fields[step.from as usize];
-                    let from =
-                        CopiedValue { page, step, value, dictionary, buffer: &mut self.value };
+                    let (known, buffer) = (&mut self.terms[step.from as usize], &mut self.value);
+                    let from = CopiedValue { page: &page.fields, step, value, known, buffer };
                     let indexed = is_plain.then_some((row, &mut *terms));
                     match (column, step.encoding) {
-                        (ColumnType::Ints, _) => from.put_int(indexed, pages)?,
+                        (ColumnType::Ints, _) => from.put_int(indexed, pages),
                         (_, FieldEncoding::Raw) => from.put_raw(indexed, predictor, pages)?,
                         _ => from.put_bytes(indexed, pages)?,
                     }

@@ -9,14 +9,13 @@ use clew_model::otlp::view::messages;
 use clew_model::otlp::{AnyValueView, KeyValueView};
 use clew_model::trace::{SpanRecord, Trace};
 
-use super::assemble::{AttributeSelection, PageTraceRows, missing_value_error};
-use super::event_times::EventClock;
-use super::fields::{FieldSelection, PageFields};
-use super::read_values::{FieldValues, IntColumnReader, StringColumnReader};
-use super::row_shapes::RowShapes;
+use super::assemble::{AttributeSelection, assemble_span};
+use super::fields::{FieldSelection, PageFields, PageTraceRows, missing_value_error};
+use super::row_values::RowValues;
 use super::shapes::{FieldEncoding, SpanShapes};
+use super::shred::ColumnarFields;
 use super::{BlockRecords, PAGE};
-use crate::columns::ColumnChunk;
+use crate::columns::{ColumnChunk, ParentLocation};
 use crate::encoding::codec::to_u32;
 use crate::error::BlockError;
 use crate::format::footer::FormatVersion;
@@ -27,16 +26,17 @@ use crate::rowset::row_set::RowSet;
 /// Attributes of an OTLP `Span`.
 const SPAN_ATTRIBUTES: u32 = 9;
 
+/// The spans of a trace get at most so much room before they are assembled.
+const RESERVED_BYTES_MAX: u64 = 1 << 20;
+
 /// A decoded page.
 #[derive(Debug, Clone)]
 pub struct SpanPage {
     pub(super) first_row: u32,
-    traces: Vec<PageTraceRows>,
-    shapes: RowShapes,
-    pub(super) scopes: IntColumnReader,
-    pub(super) columns: Vec<FieldValues>,
+    pub(super) fields: PageFields,
     pub(super) chunk: ColumnChunk,
-    memory_bytes: usize,
+    /// The field with the times of events, if these are stored as [distances](super::event_times).
+    event_times: Option<u32>,
 }
 
 /// A position in a page, for sequential reads.
@@ -46,7 +46,7 @@ pub(crate) struct PageCursor {
     page: Option<u32>,
     /// The number of rows of the page before the cursor.
     pub(super) row_offset: usize,
-    /// The next value of each field.
+    /// The next open value of each field.
     pub(super) next: Vec<usize>,
 }
 
@@ -61,61 +61,18 @@ impl SpanPage {
         entry: &PageEntry,
         records: &BlockRecords,
     ) -> Result<SpanPage, BlockError> {
-        let PageFields { traces, shapes, scopes, columns: mut fields, stream_bytes } =
-            PageFields::read(packed, entry, records, FieldSelection::All)?;
-        let chunk = ColumnChunk::parse(columns, entry)?;
-        if entry.version >= FormatVersion::V4
-            && let Some(field) = records.shapes.event_time_field()
-            && let FieldValues::Ints(stored) = &mut fields[field as usize]
-        {
-            let (mut clock, mut times) = (EventClock::default(), Vec::new());
-            shapes.visit_positions(field, &records.shapes, |row, position| {
-                let both = chunk.durations().get(row).zip(stored.get(position as usize));
-                times.extend(both.map(|(duration, stored)| clock.decode(row, duration, stored)));
-            });
-            *stored = IntColumnReader::All(times);
-        }
-        let column_bytes = |values: &FieldValues| match values {
-            FieldValues::Empty => 0,
-            FieldValues::Bytes(strings) => strings.memory_bytes(),
-            FieldValues::Ints(values) => values.memory_bytes(),
-        };
-        let field_bytes: usize = fields.iter().map(column_bytes).sum();
+        let has_distances = entry.version >= FormatVersion::V4;
         Ok(SpanPage {
             first_row: entry.first_row,
-            traces,
-            shapes,
-            scopes,
-            columns: fields,
-            memory_bytes: stream_bytes + field_bytes + chunk.memory_bytes(),
-            chunk,
+            fields: PageFields::read(packed, entry, records, FieldSelection::All)?,
+            chunk: ColumnChunk::parse(columns, entry)?,
+            event_times: records.shapes.event_time_field().filter(|_| has_distances),
         })
     }
 
     /// The columns of the page as a part of the index, which then need not be read again.
     pub fn columns_part(&self) -> OpenIndexPart {
         OpenIndexPart(IndexPartContent::Columns(Arc::new(self.chunk.clone())))
-    }
-
-    #[inline]
-    pub(super) fn strings(&self, field: u32) -> Result<&StringColumnReader, BlockError> {
-        match self.columns.get(field as usize) {
-            Some(FieldValues::Bytes(strings)) => Ok(strings),
-            _ => Err(missing_value_error()),
-        }
-    }
-
-    #[inline]
-    pub(super) fn ints(&self, field: u32) -> Result<&IntColumnReader, BlockError> {
-        match self.columns.get(field as usize) {
-            Some(FieldValues::Ints(ints)) => Ok(ints),
-            _ => Err(missing_value_error()),
-        }
-    }
-
-    /// The position of each field's first value from a row of the page on.
-    fn cursors_at(&self, row: u32, shapes: &SpanShapes) -> Vec<usize> {
-        self.shapes.values_before((row - self.first_row) as usize, shapes)
     }
 
     /// Moves a cursor to a page-relative row. Seeking forward is cheap.
@@ -126,29 +83,30 @@ impl SpanPage {
             cursor.next.clear();
             cursor.next.resize(shapes.fields().len(), 0);
         }
-        for at in cursor.row_offset..row_offset {
-            let shape = self.shapes.get(at).and_then(|shape| shapes.shape(shape));
-            for field in shape.unwrap_or_default() {
-                cursor.next[*field as usize] += 1;
-            }
-        }
+        self.fields.rows.count_open(cursor.row_offset..row_offset, shapes, &mut cursor.next);
         cursor.row_offset = row_offset;
     }
 
-    /// The shape ordinal of a page-relative row.
-    #[inline]
-    pub(super) fn shape_at(&self, at: usize) -> Option<u32> {
-        self.shapes.get(at)
+    /// The values of the row at the cursor. Reading all of them moves the cursor to the next row.
+    pub(super) fn row_values<'a>(
+        &'a self,
+        cursor: &'a mut PageCursor,
+    ) -> Result<RowValues<'a>, BlockError> {
+        let row = self.fields.rows.all().get(cursor.row_offset);
+        let duration = self.chunk.durations().get(to_u32(cursor.row_offset));
+        let (row, duration) = row.zip(duration).ok_or_else(missing_value_error)?;
+        cursor.row_offset += 1;
+        Ok(RowValues::new(&self.fields, row, &mut cursor.next, self.event_times, duration))
     }
 
     /// The trace at this index in the page.
     pub(super) fn part(&self, number: usize) -> Option<&PageTraceRows> {
-        self.traces.get(number)
+        self.fields.traces.get(number)
     }
 
     /// The number of rows in this page of the trace at this index.
     pub(crate) fn part_len(&self, number: usize) -> usize {
-        self.traces.get(number).map_or(0, |part| part.rows.len())
+        self.fields.traces.get(number).map_or(0, |part| part.rows.len())
     }
 
     /// The rows of a part, counted from the page's first.
@@ -165,46 +123,32 @@ impl SpanPage {
         cursor: &mut PageCursor,
         records: &BlockRecords,
     ) -> Result<Vec<SpanRecord>, BlockError> {
-        let Some(part) = self.traces.get(number) else { return Ok(Vec::new()) };
-        let rows = self.part_rows(part);
-        self.seek(cursor, rows.start, &records.shapes);
-        cursor.row_offset = rows.end;
-        self.assemble_spans(part, &mut cursor.next, records, AttributeSelection::All)
+        let Some(part) = self.part(number) else { return Ok(Vec::new()) };
+        self.assemble_spans(part, cursor, records, AttributeSelection::All)
     }
 
     /// The traces of the page with their rows in it. A trace larger than a page continues in the
     /// next one.
     pub fn traces(&self) -> impl ExactSizeIterator<Item = (TraceId, Range<u32>)> + '_ {
-        self.traces.iter().map(|trace| (trace.id, trace.rows.clone()))
+        self.fields.traces.iter().map(|trace| (trace.id, trace.rows.clone()))
     }
 
     /// The position of a trace among those of the page.
     pub fn trace_position(&self, id: &TraceId) -> Option<usize> {
-        let at = self.traces.partition_point(|trace| trace.id < *id);
-        self.traces.get(at).is_some_and(|trace| trace.id == *id).then_some(at)
+        let at = self.fields.traces.partition_point(|trace| trace.id < *id);
+        self.fields.traces.get(at).is_some_and(|trace| trace.id == *id).then_some(at)
     }
 
     /// The rows of the page.
     pub fn rows(&self) -> Range<u32> {
-        self.first_row..self.first_row + to_u32(self.shapes.len())
+        self.first_row..self.first_row + to_u32(self.fields.rows.all().len())
     }
 
     /// The ascending rows whose span attribute `name` equals the string `value`.
     pub fn rows_with_text(&self, name: &str, value: &str, records: &BlockRecords) -> Vec<u32> {
         let mut rows = Vec::new();
-        if let Some((field, strings)) = self.string_column(FieldEncoding::Text, name, records) {
-            let positions = strings.positions(value.as_bytes());
-            let mut next = positions.iter().peekable();
-            if !positions.is_empty() {
-                self.visit_positions(field, records, |row, position| {
-                    if next.next_if(|at| **at == position).is_some() {
-                        rows.push(row);
-                    }
-                });
-            }
-        }
-        self.visit_raw_texts(name, records, |row, text| {
-            if text == value {
+        self.visit_attribute(name, records, |row, text| {
+            if text == value.as_bytes() {
                 rows.push(row);
             }
         });
@@ -221,120 +165,86 @@ impl SpanPage {
         records: &BlockRecords,
         mut visit: impl FnMut(&str),
     ) {
-        if let Some((field, strings)) = self.string_column(FieldEncoding::Text, name, records) {
-            let mut text = Vec::new();
-            self.visit_positions(field, records, |row, position| {
-                text.clear();
-                if within.contains(row)
-                    && strings.append(position as usize, &mut text)
-                    && let Ok(text) = std::str::from_utf8(&text)
-                {
-                    visit(text);
-                }
-            });
-        }
-        self.visit_raw_texts(name, records, |row, text| {
-            if within.contains(row) {
+        self.visit_attribute(name, records, |row, text| {
+            if within.contains(row)
+                && let Ok(text) = str::from_utf8(text)
+            {
                 visit(text);
             }
         });
     }
 
-    /// Calls `visit` with every text under the attribute `name` that is kept as raw bytes: it was
-    /// encoded in an unusual way, or the block has reached its limit of fields or shapes.
-    fn visit_raw_texts(
+    /// Calls `visit` with every text under the attribute `name`, and its row. That includes those in raw
+    /// bytes: they were encoded in an unusual way, or the block has reached its limit of fields or shapes.
+    fn visit_attribute(
         &self,
         name: &str,
         records: &BlockRecords,
-        mut visit: impl FnMut(u32, &str),
+        mut visit: impl FnMut(u32, &[u8]),
     ) {
-        let Some((field, strings)) = self.string_column(FieldEncoding::Raw, "", records) else {
-            return;
-        };
-        let mut raw = Vec::new();
-        self.visit_positions(field, records, |row, position| {
-            raw.clear();
-            if !strings.append(position as usize, &mut raw) {
-                return;
-            }
+        self.visit_strings(FieldEncoding::Text, name, records, &mut visit);
+        self.visit_strings(FieldEncoding::Raw, "", records, |row, raw| {
             // The raw value is one tagged field of the span, or the whole span.
-            for pair in messages(&raw, SPAN_ATTRIBUTES).map_while(Result::ok) {
+            for pair in messages(raw, SPAN_ATTRIBUTES).map_while(Result::ok) {
                 if let Ok(KeyValueView { key, value: AnyValueView::String(text) }) =
                     KeyValueView::parse(pair)
                     && key == name
                 {
-                    visit(row, text);
+                    visit(row, text.as_bytes());
                 }
             }
         });
     }
 
-    fn string_column(
+    fn visit_strings(
         &self,
         encoding: FieldEncoding,
         name: &str,
         records: &BlockRecords,
-    ) -> Option<(u32, &StringColumnReader)> {
-        let field = records.shapes.attribute(encoding, false, name.as_bytes())?;
-        Some((field, self.strings(field).ok()?))
-    }
-
-    /// Calls `visit` with each row that has the field and the position of its value, as often as
-    /// the row has it.
-    fn visit_positions(&self, field: u32, records: &BlockRecords, mut visit: impl FnMut(u32, u32)) {
-        let first = self.first_row;
-        self.shapes.visit_positions(field, &records.shapes, |at, value| visit(first + at, value));
-    }
-
-    /// The span at a row of the page.
-    ///
-    /// # Errors
-    /// [`BlockError::Corrupt`] when it refers to a resource or scope that is not there.
-    pub fn span(&self, row: u32, records: &BlockRecords) -> Result<Option<SpanRecord>, BlockError> {
-        if !self.rows().contains(&row) {
-            return Ok(None);
-        }
-        self.assemble_row(row, &mut self.cursors_at(row, &records.shapes), records).map(Some)
+        mut visit: impl FnMut(u32, &[u8]),
+    ) {
+        let Some(field) = records.shapes.attribute(encoding, false, name.as_bytes()) else {
+            return;
+        };
+        let mut strings = self.fields.strings(field);
+        self.fields.visit_values(field, &records.shapes, |offset, location| {
+            if let Some(bytes) = strings.get(location) {
+                visit(self.first_row + offset, bytes);
+            }
+        });
     }
 
     /// The spans at these rows. If the rows are in ascending order, this passes over the page once.
     ///
     /// # Errors
-    /// As [`SpanPage::span`], and if a row is not in the page.
+    /// [`BlockError::Corrupt`] when a row is not in the page, or refers to something that is not there.
     pub fn spans(
         &self,
-        rows: impl Iterator<Item = u32>,
+        rows: impl IntoIterator<Item = u32>,
         records: &BlockRecords,
     ) -> Result<Vec<SpanRecord>, BlockError> {
-        let mut cursor = PageCursor::default();
-        let assemble = |row: u32| {
-            let offset = self.rows().contains(&row).then(|| (row - self.first_row) as usize);
-            self.seek(&mut cursor, offset.ok_or_else(missing_value_error)?, &records.shapes);
-            cursor.row_offset += 1;
-            self.assemble_row(row, &mut cursor.next, records)
-        };
-        rows.map(assemble).collect()
-    }
-
-    /// Assembles the span whose values begin at `cursors`, and advances these.
-    fn assemble_row(
-        &self,
-        row: u32,
-        cursors: &mut [usize],
-        records: &BlockRecords,
-    ) -> Result<SpanRecord, BlockError> {
-        let trace = self.traces.get(self.traces.partition_point(|trace| trace.rows.end <= row));
-        let trace = trace.ok_or_else(missing_value_error)?;
-        let part = PageTraceRows { rows: row..row + 1, ..trace.clone() };
-        let span = self.assemble_spans(&part, cursors, records, AttributeSelection::All)?.pop();
-        span.ok_or_else(missing_value_error)
+        let (traces, mut cursor) = (&self.fields.traces, PageCursor::default());
+        let mut spans = Vec::new();
+        for row in rows {
+            let trace = traces.get(traces.partition_point(|trace| trace.rows.end <= row));
+            let trace = trace.filter(|trace| trace.rows.contains(&row));
+            let part =
+                PageTraceRows { rows: row..row + 1, ..*trace.ok_or_else(missing_value_error)? };
+            spans.extend(self.assemble_spans(
+                &part,
+                &mut cursor,
+                records,
+                AttributeSelection::All,
+            )?);
+        }
+        Ok(spans)
     }
 
     /// The spans of a trace in this page, in the order of their rows; none if it is not here. They
     /// share one buffer of their own.
     ///
     /// # Errors
-    /// As [`SpanPage::span`].
+    /// As [`SpanPage::spans`].
     pub fn trace(&self, id: &TraceId, records: &BlockRecords) -> Result<Trace, BlockError> {
         self.project_trace(id, records, AttributeSelection::All)
     }
@@ -342,18 +252,17 @@ impl SpanPage {
     /// Like [`SpanPage::trace`], with only some attributes.
     ///
     /// # Errors
-    /// As [`SpanPage::span`].
+    /// As [`SpanPage::spans`].
     pub fn project_trace(
         &self,
         id: &TraceId,
         records: &BlockRecords,
         attributes: AttributeSelection<'_>,
     ) -> Result<Trace, BlockError> {
-        let mut spans = Vec::new();
-        let from = self.traces.partition_point(|trace| trace.id < *id);
-        for part in self.traces[from..].iter().take_while(|trace| trace.id == *id) {
-            let cursors = &mut self.cursors_at(part.rows.start, &records.shapes);
-            spans.append(&mut self.assemble_spans(part, cursors, records, attributes)?);
+        let (mut spans, mut cursor) = (Vec::new(), PageCursor::default());
+        let from = self.fields.traces.partition_point(|trace| trace.id < *id);
+        for part in self.fields.traces[from..].iter().take_while(|trace| trace.id == *id) {
+            spans.append(&mut self.assemble_spans(part, &mut cursor, records, attributes)?);
         }
         Ok(Trace { id: *id, spans })
     }
@@ -362,30 +271,35 @@ impl SpanPage {
     /// them one by one.
     ///
     /// # Errors
-    /// As [`SpanPage::span`].
+    /// As [`SpanPage::spans`].
     pub fn all_traces(&self, records: &BlockRecords) -> Result<Vec<Trace>, BlockError> {
-        let cursors = &mut self.cursors_at(self.first_row, &records.shapes);
-        let mut traces: Vec<Trace> = Vec::with_capacity(self.traces.len());
-        for part in &self.traces {
-            let spans = self.assemble_spans(part, cursors, records, AttributeSelection::All)?;
-            traces.push(Trace { id: part.id, spans });
-        }
-        Ok(traces)
+        let mut cursor = PageCursor::default();
+        let trace = |part: &PageTraceRows| {
+            let spans = self.assemble_spans(part, &mut cursor, records, AttributeSelection::All)?;
+            Ok(Trace { id: part.id, spans })
+        };
+        self.fields.traces.iter().map(trace).collect()
     }
 
-    /// Assembles the spans of a trace whose values begin at `cursors`, and advances these.
+    /// Assembles the spans of a trace, and moves the cursor past them.
     fn assemble_spans(
         &self,
         part: &PageTraceRows,
-        cursors: &mut [usize],
+        cursor: &mut PageCursor,
         records: &BlockRecords,
         attributes: AttributeSelection<'_>,
     ) -> Result<Vec<SpanRecord>, BlockError> {
         records.require_resources()?;
+        self.seek(cursor, self.part_rows(part).start, &records.shapes);
         let mut bytes = Vec::new();
+        if matches!(attributes, AttributeSelection::All) {
+            let sizes = part.rows.clone().filter_map(|row| self.chunk.size(row));
+            let size = sizes.fold(0, u64::saturating_add).min(RESERVED_BYTES_MAX);
+            bytes.reserve_exact(usize::try_from(size).unwrap_or_default());
+        }
         let mut ends = Vec::with_capacity(part.rows.len());
-        for row in part.rows.clone() {
-            self.append_span(&mut bytes, part, row, cursors, &records.shapes, attributes)?;
+        for _ in part.rows.clone() {
+            self.append_span(&mut bytes, part, cursor, &records.shapes, attributes)?;
             ends.push(bytes.len());
         }
         let bytes = Bytes::from(bytes);
@@ -394,8 +308,7 @@ impl SpanPage {
         for (row, end) in part.rows.clone().zip(ends) {
             let missing = || BlockError::corrupt(PAGE, "a span has no resource or scope");
             let resource = self.chunk.resource(row).ok_or_else(missing)?;
-            let scope = self.scopes.get((row - self.first_row) as usize);
-            let scope = scope.and_then(|scope| usize::try_from(scope).ok()).ok_or_else(missing)?;
+            let scope = self.fields.rows.all()[(row - self.first_row) as usize].scope as usize;
             spans.push(SpanRecord {
                 resource: Arc::clone(records.resources.get(resource as usize).ok_or_else(missing)?),
                 scope: Arc::clone(records.scopes.get(scope).ok_or_else(missing)?),
@@ -406,8 +319,41 @@ impl SpanPage {
         Ok(spans)
     }
 
+    /// Appends the span at the cursor, which belongs to `trace`, and moves the cursor past it.
+    pub(super) fn append_span(
+        &self,
+        out: &mut Vec<u8>,
+        trace: &PageTraceRows,
+        cursor: &mut PageCursor,
+        shapes: &SpanShapes,
+        attributes: AttributeSelection<'_>,
+    ) -> Result<(), BlockError> {
+        let columnar = self.columnar_fields(trace, self.first_row + to_u32(cursor.row_offset));
+        let columnar = columnar.ok_or_else(missing_value_error)?;
+        let mut values = self.row_values(cursor)?;
+        let steps = shapes.shape(values.row.shape).unwrap_or_default();
+        assemble_span(out, steps, shapes.fields(), attributes, &columnar, &mut values)
+    }
+
+    fn columnar_fields(&self, trace: &PageTraceRows, row: u32) -> Option<ColumnarFields> {
+        let chunk = &self.chunk;
+        let start = trace.start.saturating_add(chunk.start_in_trace(row)?);
+        Some(ColumnarFields {
+            trace_id: trace.id.0,
+            span_id: chunk.span_id(row)?,
+            parent: match chunk.parent(row) {
+                Some(ParentLocation::Row(parent)) => chunk.span_id(parent),
+                _ => None,
+            },
+            start,
+            end: start.saturating_add(chunk.duration(row)?),
+            kind: chunk.kind(row)?,
+            status: chunk.status(row)?,
+        })
+    }
+
     /// The approximate memory use in bytes.
     pub fn memory_bytes(&self) -> usize {
-        self.memory_bytes + self.shapes.len() * 10 + self.traces.len() * 40
+        self.fields.memory_bytes() + self.chunk.memory_bytes()
     }
 }

@@ -1,76 +1,71 @@
-//! Unpacks a page into the value columns of its fields.
+//! Unpacks a page into its rows and the value columns of its fields, and looks up values in these.
+
+use std::ops::Range;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use clew_model::TraceId;
 
-use super::assemble::{PageTraceRows, missing_value_error};
-use super::read_values::{FieldValues, IntColumnReader, StreamReaders, StringColumnReader};
-use super::row_shapes::RowShapes;
-use super::shapes::{ColumnType, FieldEncoding, ShapeField};
-use super::type_projection::TypeProjection;
-use super::typed_columns::{TypeSource, TypedRows};
+use super::field_column::{FieldColumn, ValueLocation};
+use super::read_values::{
+    FieldValues, IntColumnReader, StoredString, StreamReaders, StringColumnReader, StringCursor,
+};
+use super::rows::PageRows;
+use super::shapes::{ColumnType, FieldEncoding, SpanShapes};
+use super::value_dictionary::FieldDictionary;
 use super::{BlockRecords, PAGE};
-use crate::encoding::codec::{Decompressor, SectionReader, to_u32, verify_checksum};
+use crate::encoding::codec::{Decompressor, SectionReader, verify_checksum};
 use crate::error::BlockError;
 use crate::format::footer::FormatVersion;
 use crate::format::page_entry::PageEntry;
 
-/// A read parses all types of a block at once if it has at least this many rows for each.
-const ROWS_PER_TYPE_MIN: u64 = 2;
+pub(super) const fn missing_value_error() -> BlockError {
+    BlockError::corrupt(PAGE, "a value is missing")
+}
 
-/// Limits the memory for the parsed types of a block, by their total number of fields. Above it,
-/// types are parsed page by page.
-const BLOCK_STEPS_MAX: usize = 4 << 20;
+/// A trace, or the part of it that is in one page.
+#[derive(Debug, Clone)]
+pub(super) struct PageTraceRows {
+    pub(super) id: TraceId,
+    pub(super) start: u64,
+    pub(super) rows: Range<u32>,
+}
 
 /// The content of a page, without what the columns section has.
+#[derive(Debug, Clone)]
 pub(super) struct PageFields {
     pub(super) traces: Vec<PageTraceRows>,
-    pub(super) shapes: RowShapes,
-    pub(super) scopes: IntColumnReader,
-    /// The values of each field that was read, by its ordinal.
-    pub(super) columns: Vec<FieldValues>,
+    pub(super) rows: PageRows,
+    /// Those of the fields that were read, by their ordinals.
+    pub(super) columns: Vec<FieldColumn>,
+    /// The value dictionary of the block, by field.
+    shared: Arc<[FieldDictionary]>,
     /// The size of the unpacked streams, which the columns share.
-    pub(super) stream_bytes: usize,
+    stream_bytes: usize,
 }
 
 /// Which values of a page are read.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum FieldSelection<'a> {
     All,
-    Fields(&'a FieldProjection),
-    /// From format 4 on, only those that are not in the value dictionary, and then without their rows. Raw
-    /// fields are read in full.
+    Fields(&'a [u32]),
+    /// The own values of all fields, without their rows. Raw fields are read in full.
     OwnValues,
 }
 
-/// Some fields of a block, prepared for reading them from many pages.
-#[derive(Debug)]
-pub struct FieldProjection {
-    /// An entry for each field.
-    wanted: Vec<bool>,
-    /// All types of the block, if that is less work than parsing those of each page.
-    types: Option<TypeProjection>,
+/// Reads many strings of one field.
+pub(super) struct FieldStrings<'a> {
+    shared: Option<&'a FieldDictionary>,
+    own: Option<StringCursor<'a>>,
 }
 
-impl FieldProjection {
-    /// `rows` is the total row count of the pages that the caller will read.
-    pub(super) fn new(
-        fields: impl Iterator<Item = u32>,
-        records: &BlockRecords,
-        rows: u64,
-    ) -> Result<FieldProjection, BlockError> {
-        records.require_resources()?;
-        let mut wanted = vec![false; records.shapes.fields().len()];
-        fields.for_each(|field| wanted[field as usize] = true);
-        let count = to_u32(records.values.open()?.types.len());
-        let types = (rows >= ROWS_PER_TYPE_MIN * u64::from(count.max(1)))
-            .then(|| TypeProjection::new(0..count, records, &wanted, BLOCK_STEPS_MAX).ok());
-        Ok(FieldProjection { wanted, types: types.flatten() })
-    }
-
-    /// The approximate memory use in bytes.
-    pub fn memory_bytes(&self) -> usize {
-        self.wanted.len() + self.types.as_ref().map_or(0, TypeProjection::memory_bytes)
+impl FieldStrings<'_> {
+    #[inline]
+    pub(super) fn get(&mut self, location: ValueLocation) -> Option<&[u8]> {
+        match location {
+            ValueLocation::Shared(ordinal) => self.shared?.get(ordinal as usize),
+            ValueLocation::Own(at) => self.own.as_mut()?.get(at as usize),
+        }
     }
 }
 
@@ -89,74 +84,113 @@ impl PageFields {
         let codes = read_stream_lengths(&mut reader)?;
         let text = read_stream_lengths(&mut reader)?;
         let mut zstd = Decompressor::default();
-        let common = records.values.open()?;
+        let (common, shapes) = (records.values.open()?, &*records.shapes);
         let codes = zstd.decompress_with(&common.codes, PAGE, reader.take(codes.1)?, codes.0)?;
         let text = zstd.decompress_with(&common.text, PAGE, reader.take(text.1)?, text.0)?;
         let plain = Bytes::copy_from_slice(reader.take(reader.remaining())?);
         let mut from = StreamReaders::new(PAGE, &codes, &text, &plain);
         let traces = read_traces(&mut from, entry)?;
-        let definitions = records.shapes.fields();
-        let is_own_wanted = |field: &ShapeField| {
-            matches!(selection, FieldSelection::All) || field.encoding == FieldEncoding::Raw
+        let has_types = entry.version >= FormatVersion::V4;
+        let rows = match has_types {
+            true => PageRows::read_typed(&mut from, entry, shapes, &common.types)?,
+            false => PageRows::read_untyped(&mut from, entry, shapes)?,
         };
-        let own_wanted;
-        let (fields, types) = match selection {
-            FieldSelection::Fields(FieldProjection { wanted, types }) => (
-                wanted.iter().rposition(|is_wanted| *is_wanted).map_or(0, |last| last + 1),
-                types.as_ref().map_or(TypeSource::Page(wanted), TypeSource::Block),
-            ),
-            FieldSelection::All | FieldSelection::OwnValues => {
-                own_wanted = Vec::from_iter(definitions.iter().map(is_own_wanted));
-                (definitions.len(), TypeSource::Page(&own_wanted))
-            }
-        };
-        let (shapes, scopes, columns) = if entry.version >= FormatVersion::V4 {
-            let mut rows = TypedRows::read(&mut from, entry, records, types)?;
-            let columns = (0..fields).map(|field| rows.read_field(&mut from, field, records));
-            let columns = columns.collect::<Result<_, _>>()?;
-            (rows.shapes, rows.scopes, columns)
-        } else {
-            read_untyped(&mut from, entry, records, fields)?
-        };
-        if fields == definitions.len() {
+        let mut counts = vec![0; shapes.fields().len()];
+        rows.count_open(0..rows.all().len(), shapes, &mut counts);
+        if let FieldSelection::Fields(wanted) = selection {
+            counts.truncate(wanted.iter().max().map_or(0, |last| *last as usize + 1));
+        }
+        let mut columns = Vec::with_capacity(counts.len());
+        for ((ordinal, field), open) in (0u32..).zip(shapes.fields()).zip(counts) {
+            columns.push(match field.encoding.column_type() {
+                _ if open == 0 => FieldColumn::default(),
+                ColumnType::Empty => FieldColumn::default(),
+                ColumnType::Ints => {
+                    FieldValues::Ints(IntColumnReader::read(&mut from, open)?).into()
+                }
+                ColumnType::Bytes if has_types => {
+                    let is_located = match selection {
+                        FieldSelection::All => true,
+                        FieldSelection::Fields(wanted) => wanted.contains(&ordinal),
+                        FieldSelection::OwnValues => field.encoding == FieldEncoding::Raw,
+                    };
+                    FieldColumn::read_strings(&mut from, open, is_located)?
+                }
+                ColumnType::Bytes => {
+                    let shared = common.fields.get(ordinal as usize);
+                    FieldValues::Bytes(StringColumnReader::read(&mut from, open, shared)?).into()
+                }
+            });
+        }
+        if columns.len() == shapes.fields().len() {
             from.codes.finish()?;
             from.text.finish()?;
             from.plain.finish()?;
         }
         let stream_bytes = codes.len() + text.len() + plain.len() + from.copied_bytes;
-        Ok(PageFields { traces, shapes, scopes, columns, stream_bytes })
+        Ok(PageFields { traces, rows, columns, shared: Arc::clone(&common.fields), stream_bytes })
     }
-}
 
-/// Reads the shapes, the scopes and the first `fields` fields of a page of format 2 or 3.
-fn read_untyped(
-    from: &mut StreamReaders<'_>,
-    entry: &PageEntry,
-    records: &BlockRecords,
-    fields: usize,
-) -> Result<(RowShapes, IntColumnReader, Vec<FieldValues>), BlockError> {
-    let shapes = &records.shapes;
-    let row_shapes = RowShapes::read(from, entry.rows as usize, shapes)?;
-    let scopes = IntColumnReader::read(from, entry.rows as usize)?;
-    let counts = row_shapes.values_before(row_shapes.len(), shapes);
-    // Every field takes at least one byte of its span.
-    let all = counts.iter().fold(0u64, |sum, count| sum.saturating_add(*count as u64));
-    if all > u64::from(entry.raw_length) {
-        return Err(from.codes.corrupt("it has more values than bytes"));
-    }
-    let mut columns = Vec::with_capacity(fields);
-    for (count, field) in counts.into_iter().zip(shapes.fields()).take(fields) {
-        columns.push(match field.encoding.column_type() {
-            _ if count == 0 => FieldValues::Empty,
-            ColumnType::Empty => FieldValues::Empty,
-            ColumnType::Bytes => {
-                let dictionary = records.values.open()?.field(columns.len()).map(|it| &**it);
-                FieldValues::Bytes(StringColumnReader::read(from, count, dictionary)?)
+    #[inline]
+    pub(super) fn string(&self, field: u32, location: ValueLocation) -> Option<StoredString<'_>> {
+        match location {
+            ValueLocation::Shared(ordinal) => {
+                self.shared.get(field as usize)?.get(ordinal as usize).map(StoredString::Bytes)
             }
-            ColumnType::Ints => FieldValues::Ints(IntColumnReader::read(from, count)?),
-        });
+            ValueLocation::Own(at) => self.columns.get(field as usize)?.strings()?.get(at as usize),
+        }
     }
-    Ok((row_shapes, scopes, columns))
+
+    pub(super) fn strings(&self, field: u32) -> FieldStrings<'_> {
+        let own = self.columns.get(field as usize).and_then(FieldColumn::strings);
+        FieldStrings {
+            shared: self.shared.get(field as usize),
+            own: own.map(StringColumnReader::cursor),
+        }
+    }
+
+    #[inline]
+    pub(super) fn int(&self, field: u32, location: ValueLocation) -> Option<i64> {
+        match location {
+            ValueLocation::Shared(ordinal) => {
+                let bytes = self.shared.get(field as usize)?.get(ordinal as usize)?;
+                bytes.try_into().ok().map(i64::from_le_bytes)
+            }
+            ValueLocation::Own(at) => self.columns.get(field as usize)?.ints()?.get(at as usize),
+        }
+    }
+
+    /// Calls `visit` with each value of a field that was read, and its row, counted from the page's first.
+    pub(super) fn visit_values(
+        &self,
+        field: u32,
+        shapes: &SpanShapes,
+        mut visit: impl FnMut(u32, ValueLocation),
+    ) {
+        let Some(column) = self.columns.get(field as usize) else { return };
+        let mut open = (0..).map(|at| column.locate(at));
+        for (offset, row) in (0..).zip(self.rows.all()) {
+            let fields = shapes.value_fields(row.shape);
+            let Some(last) = fields.iter().rposition(|of| *of == field) else { continue };
+            let mut slots = self.rows.slots(row);
+            for of in &fields[..=last] {
+                let constant = slots.next_constant().map(ValueLocation::Shared);
+                if *of == field
+                    && let Some(location) = constant.or_else(|| open.next()?)
+                {
+                    visit(offset, location);
+                }
+            }
+        }
+    }
+
+    /// The approximate memory use in bytes.
+    pub(super) fn memory_bytes(&self) -> usize {
+        self.stream_bytes
+            + size_of_val(&*self.traces)
+            + self.rows.memory_bytes()
+            + self.columns.iter().map(FieldColumn::memory_bytes).sum::<usize>()
+    }
 }
 
 fn read_traces(

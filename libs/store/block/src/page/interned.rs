@@ -11,9 +11,8 @@ use clew_model::otlp::SpanView;
 use clew_model::wire::{ProtobufReader, bytes_field_len, put_varint, varint_len};
 use clew_rollup::AttributeOwner;
 
-use super::assemble::{
-    AttributeSelection, ByteString, FieldValueSource, assemble_span, missing_value_error,
-};
+use super::assemble::{AttributeSelection, ByteString, FieldValueSource, assemble_span};
+use super::fields::missing_value_error;
 use super::shapes::{ColumnType, FieldEncoding, ShapeField, SpanShapes};
 use super::shred::ColumnarFields;
 use crate::error::BlockError;

@@ -1,7 +1,5 @@
 //! Decodes the value columns of a page. See [`super::values`] for their encodings.
 
-use std::sync::Arc;
-
 use bytes::Bytes;
 use clew_model::wire::unzigzag;
 
@@ -90,54 +88,57 @@ pub(crate) struct StringColumnReader {
 enum StringEncoding {
     /// A dictionary: the end offsets of distinct values in `text` and, if there are several, the
     /// ordinal of each value.
-    Distinct {
-        text: Bytes,
-        ends: Vec<u32>,
-        numbers: Option<BytePlanes>,
-    },
+    Distinct { text: Bytes, ends: Vec<u32>, numbers: Option<BytePlanes> },
     /// Values of one length.
-    FixedLength {
-        text: Bytes,
-        length: usize,
-    },
+    FixedLength { text: Bytes, length: usize },
     /// Values with their end offsets.
-    All {
-        text: Bytes,
-        ends: Vec<u32>,
-    },
+    All { text: Bytes, ends: Vec<u32> },
     /// A pattern with zeros for the digits, and the digits of each value, two in a byte.
+    Hex { pattern: Bytes, digits: Bytes, packed: usize },
+}
+
+/// A string of a page or of the value dictionary.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum StoredString<'a> {
+    Bytes(&'a [u8]),
+    /// See [`StringEncoding::Hex`].
     Hex {
-        pattern: Bytes,
-        digits: Bytes,
-        packed: usize,
+        pattern: &'a [u8],
+        digits: &'a [u8],
     },
-    Joined(JoinedStrings),
 }
 
-/// Values from the block's dictionary, which is not copied, and from the page. Its ordinals are those of
-/// all shared values, whether the page has them or not, and then those of the own ones.
-#[derive(Debug, Clone)]
-struct JoinedStrings {
-    shared: Arc<FieldDictionary>,
-    /// The own values, and where each ends.
-    text: Bytes,
-    ends: Vec<u32>,
-    /// One plus the ordinal of each value.
-    slots: Vec<u32>,
-}
-
-impl JoinedStrings {
+impl<'a> StoredString<'a> {
     #[inline]
-    fn ordinal_at(&self, at: usize) -> Option<usize> {
-        (*self.slots.get(at)? as usize).checked_sub(1)
+    pub(super) const fn len(self) -> usize {
+        let (StoredString::Bytes(bytes) | StoredString::Hex { pattern: bytes, .. }) = self;
+        bytes.len()
     }
 
     #[inline]
-    fn value(&self, ordinal: usize) -> Option<&[u8]> {
-        match ordinal.checked_sub(self.shared.len()) {
-            Some(own) => value_between(&self.text, &self.ends, own),
-            None => self.shared.get(ordinal),
+    pub(super) fn append(self, out: &mut Vec<u8>) {
+        match self {
+            StoredString::Bytes(bytes) => out.extend_from_slice(bytes),
+            StoredString::Hex { pattern, digits } => {
+                let start = out.len();
+                out.extend_from_slice(pattern);
+                for (at, gap) in out[start..].iter_mut().filter(|byte| **byte == 0).enumerate() {
+                    let pair = digits[at / 2];
+                    *gap = DIGITS[usize::from(if at % 2 == 0 { pair >> 4 } else { pair & 15 })];
+                }
+            }
         }
+    }
+
+    /// Its bytes, which are unpacked into `buffer` if necessary.
+    #[inline]
+    pub(super) fn bytes(self, buffer: &'a mut Vec<u8>) -> &'a [u8] {
+        if let StoredString::Bytes(bytes) = self {
+            return bytes;
+        }
+        buffer.clear();
+        self.append(buffer);
+        buffer
     }
 }
 
@@ -189,28 +190,11 @@ impl StringColumnReader {
 
     /// Visits each value of the column, and only once if it has a dictionary.
     pub(super) fn visit_distinct(&self, mut visit: impl FnMut(&[u8])) {
-        match self.distinct_count() {
-            Some(count) if matches!(self.encoding, StringEncoding::Joined(_)) => {
-                let mut is_new = vec![true; count];
-                let ordinals = (0..self.count).filter_map(|at| self.ordinal_at(at));
-                let new = ordinals.filter(|at| is_new.get_mut(*at).is_some_and(std::mem::take));
-                new.filter_map(|at| self.value_by_ordinal(at)).for_each(visit);
-            }
-            Some(count) => (0..count).filter_map(|at| self.value_by_ordinal(at)).for_each(visit),
-            None => {
-                let mut cursor = self.cursor();
-                (0..self.count).for_each(|at| cursor.get(at).into_iter().for_each(&mut visit));
-            }
+        if let StringEncoding::Distinct { text, ends, .. } = &self.encoding {
+            return (0..ends.len()).filter_map(|at| value_between(text, ends, at)).for_each(visit);
         }
-    }
-
-    /// The size of the dictionary, if the column has one.
-    pub(super) fn distinct_count(&self) -> Option<usize> {
-        match &self.encoding {
-            StringEncoding::Distinct { ends, .. } => Some(ends.len()),
-            StringEncoding::Joined(joined) => Some(joined.shared.len() + joined.ends.len()),
-            _ => None,
-        }
+        let mut cursor = self.cursor();
+        (0..self.count).for_each(|at| cursor.get(at).into_iter().for_each(&mut visit));
     }
 
     /// The dictionary ordinal of the value at a position, if the column has a dictionary.
@@ -219,49 +203,17 @@ impl StringColumnReader {
         match &self.encoding {
             StringEncoding::Distinct { numbers: Some(numbers), .. } => numbers.get(at),
             StringEncoding::Distinct { numbers: None, .. } => (at < self.count).then_some(0),
-            StringEncoding::Joined(joined) => joined.ordinal_at(at),
             _ => None,
         }
     }
 
-    /// The dictionary entry with this ordinal.
+    /// The value at a position.
     #[inline]
-    pub(super) fn value_by_ordinal(&self, number: usize) -> Option<&[u8]> {
-        match &self.encoding {
-            StringEncoding::Distinct { text, ends, .. } => value_between(text, ends, number),
-            StringEncoding::Joined(joined) => joined.value(number),
-            _ => None,
-        }
-    }
-
-    /// The length of the value at a position.
-    #[inline]
-    pub(crate) fn length(&self, at: usize) -> Option<usize> {
-        match &self.encoding {
-            StringEncoding::Hex { pattern, .. } => (at < self.count).then_some(pattern.len()),
-            _ => self.contiguous_value(at).map(<[u8]>::len),
-        }
-    }
-
-    /// Appends the value at a position; false if there is none.
-    #[inline]
-    pub(crate) fn append(&self, at: usize, out: &mut Vec<u8>) -> bool {
+    pub(super) fn get(&self, at: usize) -> Option<StoredString<'_>> {
         let StringEncoding::Hex { pattern, digits, packed } = &self.encoding else {
-            return self.contiguous_value(at).map(|value| out.extend_from_slice(value)).is_some();
+            return self.contiguous_value(at).map(StoredString::Bytes);
         };
-        let Some(digits) = digits.get(at * packed..(at + 1) * packed) else { return false };
-        let mut digit = 0;
-        for byte in pattern {
-            if *byte != 0 {
-                out.push(*byte);
-                continue;
-            }
-            let pair = digits[digit / 2];
-            let nibble = if digit % 2 == 0 { pair >> 4 } else { pair & 15 };
-            out.push(DIGITS[usize::from(nibble)]);
-            digit += 1;
-        }
-        true
+        Some(StoredString::Hex { pattern, digits: digits.get(at * packed..(at + 1) * packed)? })
     }
 
     /// The value at a position, if it is stored contiguously.
@@ -275,57 +227,8 @@ impl StringColumnReader {
                 (at < self.count).then(|| text.get(at * length..(at + 1) * length))?
             }
             StringEncoding::All { text, ends } => value_between(text, ends, at),
-            StringEncoding::Joined(joined) => joined.value(joined.ordinal_at(at)?),
             StringEncoding::Hex { .. } => None,
         }
-    }
-
-    /// The positions of a value, ascending.
-    pub(crate) fn positions(&self, value: &[u8]) -> Vec<u32> {
-        let all = 0..to_u32(self.count);
-        if let StringEncoding::Distinct { text, ends, numbers } = &self.encoding {
-            let number = (0..ends.len()).find(|at| value_between(text, ends, *at) == Some(value));
-            return match (number, numbers) {
-                (None, _) => Vec::new(),
-                (Some(_), None) => all.collect(),
-                (number, Some(numbers)) => {
-                    all.filter(|at| numbers.get(*at as usize) == number).collect()
-                }
-            };
-        }
-        let mut buffer = Vec::new();
-        let equals = |at: &u32| {
-            buffer.clear();
-            let length = self.length(*at as usize);
-            length == Some(value.len()) && self.append(*at as usize, &mut buffer) && buffer == value
-        };
-        all.filter(equals).collect()
-    }
-
-    /// The column of the values that `slots` name. See [`JoinedStrings`].
-    pub(super) fn join(
-        shared: Option<Arc<FieldDictionary>>,
-        own: Option<StringColumnReader>,
-        slots: Vec<u32>,
-    ) -> StringColumnReader {
-        let (text, ends) = match own {
-            Some(StringColumnReader { encoding: StringEncoding::All { text, ends }, .. }) => {
-                (text, ends)
-            }
-            own => {
-                let (mut text, mut ends) = (Vec::new(), Vec::new());
-                own.inspect(|own| {
-                    own.visit_distinct(|value| {
-                        text.extend_from_slice(value);
-                        ends.push(to_u32(text.len()));
-                    })
-                });
-                (text.into(), ends)
-            }
-        };
-        let count = slots.len();
-        let joined = JoinedStrings { shared: shared.unwrap_or_default(), text, ends, slots };
-        StringColumnReader { count, encoding: StringEncoding::Joined(joined) }
     }
 
     /// Reads a column of `count` values.
@@ -402,9 +305,6 @@ impl StringColumnReader {
         match &self.encoding {
             StringEncoding::Distinct { ends, .. } | StringEncoding::All { ends, .. } => {
                 ends.len() * 4
-            }
-            StringEncoding::Joined(JoinedStrings { text, ends, slots, .. }) => {
-                text.len() + (ends.len() + slots.len()) * 4
             }
             StringEncoding::FixedLength { .. } | StringEncoding::Hex { .. } => 0,
         }
@@ -483,22 +383,16 @@ pub(crate) enum IntColumnReader {
 }
 
 impl IntColumnReader {
-    /// The size of the dictionary, if the column has one.
-    pub(super) fn distinct_count(&self) -> Option<usize> {
+    /// Visits each value of the column. It may leave out those that it has visited before.
+    pub(super) fn visit_distinct(&self, mut visit: impl FnMut(i64)) {
         match self {
-            IntColumnReader::One { .. } => Some(1),
-            IntColumnReader::Few { values, .. } => Some(values.len()),
-            IntColumnReader::Planes { .. } | IntColumnReader::All(_) => None,
-        }
-    }
-
-    /// The dictionary entry with this ordinal.
-    #[inline]
-    pub(super) fn distinct_at(&self, ordinal: usize) -> Option<i64> {
-        match self {
-            IntColumnReader::One { value, .. } => Some(*value),
-            IntColumnReader::Few { values, .. } => values.get(ordinal).copied(),
-            IntColumnReader::Planes { .. } | IntColumnReader::All(_) => None,
+            IntColumnReader::One { value, .. } => visit(*value),
+            IntColumnReader::Few { values, .. } => values.iter().copied().for_each(visit),
+            IntColumnReader::Planes { .. } | IntColumnReader::All(_) => {
+                let mut before = None;
+                let values = (0..).map_while(|at| self.get(at));
+                values.filter(|value| before.replace(*value) != Some(*value)).for_each(visit);
+            }
         }
     }
 

@@ -11,9 +11,9 @@ use regex::Regex;
 use regex_syntax::hir::{Hir, HirKind, Look};
 
 use super::BlockRecords;
-use super::fields::{FieldProjection, FieldSelection, PageFields};
-use super::read_values::FieldValues;
-use super::shapes::{FieldEncoding, ShapeField, SpanShapes};
+use super::field_column::ValueMemo;
+use super::fields::{FieldSelection, PageFields};
+use super::shapes::{ColumnType, FieldEncoding, ShapeField, SpanShapes};
 use crate::error::BlockError;
 use crate::format::page_entry::PageEntry;
 use crate::rowset::row_set::{LookupResult, RowSet};
@@ -153,8 +153,7 @@ impl PageScanner {
     pub fn scan(&self, page: &PageEntry, packed: &[u8]) -> Result<Vec<LookupResult>, BlockError> {
         let shapes = &self.records.shapes;
         let scans = self.scans.iter().filter(|scan| scan.has_candidates_in(page));
-        let wanted = scans.flat_map(|scan| &scan.fields).copied();
-        let wanted = FieldProjection::new(wanted, &self.records, page.rows.into())?;
+        let wanted = Vec::from_iter(scans.flat_map(|scan| &scan.fields).copied());
         let fields =
             PageFields::read(packed, page, &self.records, FieldSelection::Fields(&wanted))?;
         Ok(self.scans.iter().map(|scan| scan.matching_rows(page, &fields, shapes)).collect())
@@ -176,7 +175,7 @@ impl FieldScan {
         if !self.has_candidates_in(page) {
             return LookupResult::from_exact(RowSet::new());
         }
-        let mut evidence = vec![RowEvidence::default(); fields.shapes.len()];
+        let mut evidence = vec![RowEvidence::default(); fields.rows.all().len()];
         for row in self.candidates.range(page.first_row..page.first_row + page.rows) {
             evidence[(row - page.first_row) as usize].is_candidate = true;
         }
@@ -204,35 +203,41 @@ impl FieldScan {
         evidence: &mut [RowEvidence],
     ) {
         let encoding = shapes.fields()[field as usize].encoding;
-        let strings = match fields.columns.get(field as usize) {
-            Some(FieldValues::Bytes(strings)) => Some(strings),
-            Some(FieldValues::Ints(_)) => None,
-            _ if matches!(encoding, FieldEncoding::True | FieldEncoding::False) => None,
-            _ => return,
-        };
-        let distinct = strings.and_then(|strings| strings.distinct_count());
-        let mut known: Vec<Option<ValueVerdict>> = vec![None; distinct.unwrap_or(0)];
-        let mut values = strings.map(|strings| (strings, strings.cursor()));
-        fields.shapes.visit_positions(field, shapes, |row, position| {
-            let evidence = &mut evidence[row as usize];
-            if !evidence.is_candidate {
-                return;
+        let mut add = |offset: u32, verdict: &mut dyn FnMut() -> ValueVerdict| {
+            let evidence = &mut evidence[offset as usize];
+            if evidence.is_candidate {
+                evidence.verdict = evidence.verdict.max(verdict());
+                evidence.values =
+                    evidence.values.saturating_add((encoding != FieldEncoding::Raw).into());
             }
-            let verdict = values.as_mut().map_or(ValueVerdict::Fails, |(strings, cursor)| {
-                let at = position as usize;
-                let mut test = || match cursor.get(at) {
-                    Some(value) => self.test_value(encoding, value),
-                    None => ValueVerdict::Unknown,
-                };
-                match strings.ordinal_at(at).and_then(|ordinal| known.get_mut(ordinal)) {
-                    Some(known) => *known.get_or_insert_with(test),
-                    None => test(),
+        };
+        match encoding.column_type() {
+            ColumnType::Empty => {
+                for (offset, row) in (0..).zip(fields.rows.all()) {
+                    let steps = shapes.shape(row.shape).into_iter().flatten();
+                    let own = steps.filter(|step| **step == field);
+                    own.for_each(|_| add(offset, &mut ValueVerdict::default));
                 }
-            });
-            evidence.verdict = evidence.verdict.max(verdict);
-            evidence.values =
-                evidence.values.saturating_add((encoding != FieldEncoding::Raw).into());
-        });
+            }
+            ColumnType::Ints => {
+                fields.visit_values(field, shapes, |at, _| add(at, &mut ValueVerdict::default));
+            }
+            ColumnType::Bytes => {
+                let (mut strings, mut known) = (fields.strings(field), ValueMemo::default());
+                fields.visit_values(field, shapes, |offset, location| {
+                    add(offset, &mut || {
+                        let Some(value) = strings.get(location) else {
+                            return ValueVerdict::Unknown;
+                        };
+                        let test = || self.test_value(encoding, value);
+                        match known.entry(&fields.columns[field as usize], location) {
+                            Some(known) => *known.get_or_insert_with(test),
+                            None => test(),
+                        }
+                    });
+                });
+            }
+        }
     }
 
     fn test_value(&self, encoding: FieldEncoding, value: &[u8]) -> ValueVerdict {

@@ -5,6 +5,8 @@
 //! whether it is inside an event (1 byte), its name (length and bytes); number of shapes (varint);
 //! per shape the number of its fields and their ordinals (varints).
 
+use std::sync::OnceLock;
+
 use clew_model::otlp::view::is_utf8;
 use clew_model::wire::put_varint;
 use hashbrown::HashTable;
@@ -217,6 +219,9 @@ impl ShapeField {
 pub(crate) struct SpanShapes {
     fields: Vec<ShapeField>,
     shapes: Vec<Box<[u32]>>,
+    /// For all shapes, the fields that have a value, and where those of each shape begin. Most queries
+    /// read no page, and do not need them.
+    value_fields: OnceLock<(Vec<u32>, Vec<u32>)>,
 }
 
 impl SpanShapes {
@@ -246,7 +251,7 @@ impl SpanShapes {
             shapes.push(steps.into_boxed_slice());
         }
         reader.finish()?;
-        Ok(SpanShapes { fields, shapes })
+        Ok(SpanShapes { fields, shapes, value_fields: OnceLock::new() })
     }
 
     /// Writes the raw section.
@@ -274,6 +279,26 @@ impl SpanShapes {
     /// The fields of a shape, in order.
     pub(crate) fn shape(&self, ordinal: u32) -> Option<&[u32]> {
         self.shapes.get(ordinal as usize).map(|shape| &**shape)
+    }
+
+    /// Those fields of a shape that have a value, or none if there is no such shape. The shapes of the
+    /// block must be complete.
+    #[inline]
+    pub(super) fn value_fields(&self, ordinal: u32) -> &[u32] {
+        let (fields, starts) = self.value_fields.get_or_init(|| {
+            let has_value =
+                |at: &&u32| self.fields[**at as usize].encoding.column_type() != ColumnType::Empty;
+            let (mut fields, mut starts) = (Vec::new(), vec![0]);
+            for shape in &self.shapes {
+                fields.extend(shape.iter().filter(has_value));
+                starts.push(to_u32(fields.len()));
+            }
+            (fields, starts)
+        });
+        match starts.get(ordinal as usize..) {
+            Some([start, end, ..]) => &fields[*start as usize..*end as usize],
+            _ => &[],
+        }
     }
 
     /// Whether spans of this shape can be indexed without assembling them. This requires UTF-8 keys,

@@ -4,7 +4,7 @@
 //!
 //! Stored form: the number of types and the length of each (varints), then the types. A type is the
 //! ordinals of its shape and its scope, and then a *slot* for each value: [`OPEN`], or one plus the
-//! ordinal of the constant (varints). A type is only [parsed](super::type_projection) when it is needed.
+//! ordinal of the constant (varints). A type is only [parsed](super::rows) when it is needed.
 
 use clew_model::wire::put_varint;
 use hashbrown::HashTable;
@@ -39,11 +39,8 @@ impl SpanTypes {
         put_strings(out, &self.bytes, &self.ends);
     }
 
-    pub(super) const fn len(&self) -> usize {
-        self.ends.len()
-    }
-
     /// The stored form of a type.
+    #[inline]
     pub(super) fn get(&self, ordinal: u32) -> Option<&[u8]> {
         value_between(&self.bytes, &self.ends, ordinal as usize)
     }

@@ -46,7 +46,7 @@ pub struct ValueDictionary {
 #[derive(Debug, Default)]
 pub(super) struct OpenValueDictionary {
     /// By the ordinal of the field. Decoded pages share them.
-    fields: Vec<Arc<FieldDictionary>>,
+    pub(super) fields: Arc<[FieldDictionary]>,
     pub(super) types: SpanTypes,
     /// The zstd dictionaries of the pages' streams.
     pub(super) codes: Vec<u8>,
@@ -141,10 +141,9 @@ impl OpenValueDictionary {
     ) -> Result<OpenValueDictionary, BlockError> {
         let mut dictionary = OpenValueDictionary::default();
         if version >= FormatVersion::V3 {
-            for _ in 0..reader.count(1)? {
-                let (text, ends) = read_strings(reader)?;
-                dictionary.fields.push(Arc::new(FieldDictionary { text, ends }));
-            }
+            let fields = (0..reader.count(1)?)
+                .map(|_| read_strings(reader).map(|(text, ends)| FieldDictionary { text, ends }));
+            dictionary.fields = fields.collect::<Result<_, _>>()?;
         }
         if version >= FormatVersion::V4 {
             dictionary.types = SpanTypes::read(reader)?;
@@ -154,12 +153,8 @@ impl OpenValueDictionary {
         Ok(dictionary)
     }
 
-    pub(super) fn field(&self, field: usize) -> Option<&Arc<FieldDictionary>> {
-        self.fields.get(field)
-    }
-
     fn memory_bytes(&self) -> usize {
-        let bytes = |field: &Arc<FieldDictionary>| {
+        let bytes = |field: &FieldDictionary| {
             size_of::<FieldDictionary>() + field.text.len() + size_of_val(&*field.ends)
         };
         self.fields.iter().map(bytes).sum::<usize>()
@@ -268,8 +263,8 @@ mod tests {
         let stored = writer.finish();
         let mut reader = SectionReader::new("test", &stored);
         let read = OpenValueDictionary::read(&mut reader, FormatVersion::V3).unwrap();
-        assert_eq!(read.field(0).unwrap().get(0), None);
-        assert_eq!(read.field(1).unwrap().get(0), Some(&b"GET /cart"[..]));
+        assert_eq!(read.fields[0].get(0), None);
+        assert_eq!(read.fields[1].get(0), Some(&b"GET /cart"[..]));
     }
 
     #[test]

@@ -18,7 +18,7 @@ use self::term_numbers::TermNumbers;
 use self::typed::TypedEncoder;
 use self::v3::V3Encoder;
 use super::PageSections;
-use super::assemble::PageTraceRows;
+use super::fields::PageTraceRows;
 use super::interned::StoredSpan;
 use super::shapes::SpanShapesBuilder;
 use super::shred::{ColumnarFields, ShreddedSpan, ShreddedValue};

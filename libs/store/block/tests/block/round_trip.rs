@@ -262,7 +262,7 @@ proptest! {
                     opened.search.row_start_end(row), Some((period.start, period.end)));
                 prop_assert_eq!(table.trace_of_row(row), Some(ordinal));
                 let page = opened.block.pages().page_of_row(row).unwrap();
-                let stored = opened.pages[page].span(row, opened.block.records()).unwrap();
+                let stored = opened.pages[page].spans([row], opened.block.records()).unwrap().pop();
                 prop_assert_eq!(stored.as_ref(), Some(span));
                 row += 1;
             }

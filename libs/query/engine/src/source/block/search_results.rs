@@ -89,7 +89,7 @@ impl IndexedResults {
         for row in self.shown.unknown().iter() {
             let page = block.pages().page_of_row(row).and_then(|page| pages.get(&page));
             let Some(page) = page else { continue };
-            let span = shown_record(page.span(row, block.records())?, plan)?;
+            let span = shown_record(page.spans([row], block.records())?.pop(), plan)?;
             self.read.extend(span.map(|span| (row, span)));
         }
         Ok(())

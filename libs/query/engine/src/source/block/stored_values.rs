@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use clew_block::{AttributePage, Block, FieldProjection, PageAttributeReader, PageEntry, RowSet};
+use clew_block::{AttributePage, Block, PageAttributeReader, PageEntry, RowSet};
 use clew_runtime::memory_budget::MemoryReservation;
 use futures::future::try_join_all;
 
@@ -33,12 +33,11 @@ impl BlockSource {
         let new_column = |of: &MissingValues| StoredColumn::new(plan, of.attribute.clone());
         let mut columns: Vec<StoredColumn> = missing.iter().map(new_column).collect();
         let missing = Arc::new(missing);
-        let fields = Arc::new(self.project_fields(block, &numbers, &missing).await?);
         let at_once = plan.concurrency(PARTITION_BYTES_PER_PAGE, PAGES_AT_ONCE);
         for group in Vec::from_iter(numbers).chunks(at_once) {
             let group = BTreeSet::from_iter(group.iter().copied());
             let page_reservation = self.reserve_for_pages(block, &group).await?;
-            let pages = self.attribute_pages(block, &group, &fields).await?;
+            let pages = self.attribute_pages(block, &group, &missing).await?;
             let (block, missing) = (Arc::clone(block), Arc::clone(&missing));
             let read = move || {
                 let flow = missing.iter().zip(&mut columns).try_for_each(|(missing, column)| {
@@ -52,8 +51,7 @@ impl BlockSource {
             let is_full;
             (columns, is_full) = self.compute(read).await?;
             drop(page_reservation);
-            let bytes =
-                columns.iter().map(StoredColumn::bytes).sum::<u64>() + fields.memory_bytes() as u64;
+            let bytes = columns.iter().map(StoredColumn::bytes).sum();
             // The remaining traces are decoded in small batches, which needs less memory.
             if reservation.set(bytes).await.is_err() || is_full {
                 break;
@@ -62,35 +60,25 @@ impl BlockSource {
         Ok(columns)
     }
 
-    async fn project_fields(
-        &self,
-        block: &Block,
-        numbers: &BTreeSet<usize>,
-        missing: &Arc<Vec<MissingValues>>,
-    ) -> Result<FieldProjection, QueryError> {
-        let entries = numbers.iter().filter_map(|number| block.pages().entries().get(*number));
-        let rows = entries.map(|entry| u64::from(entry.rows)).sum();
-        let (records, missing) = (Arc::clone(block.records()), Arc::clone(missing));
-        self.compute(move || {
-            FieldProjection::of_attributes(missing.iter().map(|of| &of.attribute), &records, rows)
-        })
-        .await
-    }
-
     async fn attribute_pages(
         &self,
         block: &Block,
         numbers: &BTreeSet<usize>,
-        fields: &Arc<FieldProjection>,
+        missing: &Arc<Vec<MissingValues>>,
     ) -> Result<Vec<AttributePage>, QueryError> {
         let numbered = |number: &usize| {
             Some((u32::try_from(*number).ok()?, block.pages().entries().get(*number)?.clone()))
         };
         let pages = Vec::from_iter(numbers.iter().filter_map(numbered));
-        let (records, fields) = (Arc::clone(block.records()), Arc::clone(fields));
+        let (records, missing) = (Arc::clone(block.records()), Arc::clone(missing));
         let decode = move |pages: &[(PageEntry, Bytes)]| {
             let decode = |(entry, packed): &(PageEntry, Bytes)| {
-                AttributePage::decode(packed, entry, &records, &fields)
+                AttributePage::decode(
+                    packed,
+                    entry,
+                    &records,
+                    missing.iter().map(|of| &of.attribute),
+                )
             };
             pages.iter().map(decode).collect::<Result<Vec<_>, _>>()
         };

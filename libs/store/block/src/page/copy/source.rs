@@ -6,63 +6,37 @@ use clew_model::wire::WireError;
 
 use super::plan::{FieldCopyStep, NONE};
 use crate::error::BlockError;
-use crate::page::SpanPage;
-use crate::page::assemble::missing_value_error;
-use crate::page::read_values::StringColumnReader;
+use crate::page::field_column::{ValueLocation, ValueMemo};
+use crate::page::fields::{PageFields, missing_value_error};
 use crate::page::shapes::FieldEncoding;
 use crate::page::write::PagesWriter;
 use crate::term::extract::{KeyPredictor, StandaloneFieldTerm, TermExtractor, weight_term};
 use crate::term::store::{KeyOrdinal, TermOrdinal, TermStore};
 use crate::term::{code, text_term, value_terms};
 
-/// Resolves a dictionary ordinal or position that `RowCopier` recorded to its bytes.
-pub(super) fn resolve_bytes<'a>(
-    strings: &'a StringColumnReader,
-    value: u64,
-    buffer: &'a mut Vec<u8>,
-) -> Result<&'a [u8], BlockError> {
-    let at = to_usize(value);
-    if strings.distinct_count().is_some() {
-        return strings.value_by_ordinal(at).ok_or_else(missing_value_error);
-    }
-    buffer.clear();
-    if strings.append(at, buffer) { Ok(buffer) } else { Err(missing_value_error()) }
-}
-
-pub(super) fn to_usize(value: u64) -> usize {
-    usize::try_from(value).unwrap_or(usize::MAX)
-}
-
-/// The cached term of a value in a page's dictionary.
+/// A value of a row that has been read.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct DictionaryValueInfo {
-    /// The term, if it is known; [`NONE`] otherwise.
+pub(super) struct RowValue {
+    pub(super) location: ValueLocation,
+    /// The value itself, if it is a number.
+    pub(super) number: i64,
+}
+
+/// The term of a value in the output block.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct KnownTerm {
     term: TermOrdinal,
     /// Whether no other value maps to the same term.
     is_unique_value: bool,
 }
 
-const UNKNOWN: DictionaryValueInfo = DictionaryValueInfo { term: NONE, is_unique_value: false };
-
-/// The cache entry of a value, if its column has a dictionary.
-#[inline]
-fn cached_term(
-    cache: &mut Vec<DictionaryValueInfo>,
-    distinct_count: Option<usize>,
-    ordinal: u64,
-) -> Option<&mut DictionaryValueInfo> {
-    cache.resize(distinct_count?, UNKNOWN);
-    Some(&mut cache[to_usize(ordinal)])
-}
-
 /// A value that is being copied.
 pub(super) struct CopiedValue<'a> {
-    pub(super) page: &'a SpanPage,
+    pub(super) page: &'a PageFields,
     pub(super) step: &'a FieldCopyStep,
-    /// The ordinal, position or bits that `RowCopier` recorded.
-    pub(super) value: u64,
-    /// The cached terms of the field's dictionary.
-    pub(super) dictionary: &'a mut Vec<DictionaryValueInfo>,
+    pub(super) value: RowValue,
+    /// The terms of the field's values.
+    pub(super) known: &'a mut ValueMemo<KnownTerm>,
     pub(super) buffer: &'a mut Vec<u8>,
 }
 
@@ -77,7 +51,8 @@ impl CopiedValue<'_> {
         predictor: &mut KeyPredictor,
         pages: &mut PagesWriter,
     ) -> Result<(), BlockError> {
-        let value = resolve_bytes(self.page.strings(self.step.from)?, self.value, self.buffer)?;
+        let value = self.page.string(self.step.from, self.value.location);
+        let value = value.ok_or_else(missing_value_error)?.bytes(self.buffer);
         pages.put_bytes(self.step.to, value);
         if let (Some((row, terms)), StandaloneFieldTerm::Link(link)) =
             (indexed, StandaloneFieldTerm::read(value))
@@ -96,9 +71,9 @@ impl CopiedValue<'_> {
         indexed: IndexTarget<'_>,
         pages: &mut PagesWriter,
     ) -> Result<(), BlockError> {
-        let step = self.step;
-        let strings = self.page.strings(step.from)?;
-        let value = resolve_bytes(strings, self.value, self.buffer)?;
+        let (step, location) = (self.step, self.value.location);
+        let value = self.page.string(step.from, location).ok_or_else(missing_value_error)?;
+        let value = value.bytes(self.buffer);
         let Some((row, terms)) = indexed.filter(|_| step.key != NONE) else {
             pages.put_bytes(step.to, value);
             return Ok(());
@@ -112,7 +87,7 @@ impl CopiedValue<'_> {
                 }
             }
             _ => {
-                let cached = cached_term(self.dictionary, strings.distinct_count(), self.value);
+                let cached = self.known.entry(&self.page.columns[step.from as usize], location);
                 if let Some(term) = index_text(terms, step.key, value, row, cached)? {
                     pages.put_term(step.to, term, || value);
                     return Ok(());
@@ -125,34 +100,21 @@ impl CopiedValue<'_> {
 
     /// Copies a number, and indexes it if its field is indexed.
     #[inline]
-    pub(super) fn put_int(
-        self,
-        indexed: IndexTarget<'_>,
-        pages: &mut PagesWriter,
-    ) -> Result<(), BlockError> {
-        let step = self.step;
-        let ints = self.page.ints(step.from)?;
-        let distinct_count = ints.distinct_count();
-        let value = match distinct_count {
-            Some(_) => ints.distinct_at(to_usize(self.value)).ok_or_else(missing_value_error)?,
-            None => self.value.cast_signed(),
-        };
-        pages.put_int(step.to, value);
-        let Some((row, terms)) = indexed.filter(|_| step.key != NONE) else { return Ok(()) };
+    pub(super) fn put_int(self, indexed: IndexTarget<'_>, pages: &mut PagesWriter) {
+        let (step, RowValue { location, number }) = (self.step, self.value);
+        pages.put_int(step.to, number);
+        let Some((row, terms)) = indexed.filter(|_| step.key != NONE) else { return };
         terms.add_key_row(step.key, row);
-        match cached_term(self.dictionary, distinct_count, self.value) {
-            Some(DictionaryValueInfo { term, .. }) if *term != NONE => {
-                terms.add_term_row(*term, row)
-            }
+        match self.known.entry(&self.page.columns[step.from as usize], location) {
+            Some(Some(KnownTerm { term, .. })) => terms.add_term_row(*term, row),
             cached => {
-                let (code, word) = step.encoding.number_term(value);
+                let (code, word) = step.encoding.number_term(number);
                 if let (Some(cached), Some(term)) = (cached, terms.add(step.key, code, &word, row))
                 {
-                    *cached = DictionaryValueInfo { term, is_unique_value: true };
+                    *cached = Some(KnownTerm { term, is_unique_value: true });
                 }
             }
         }
-        Ok(())
     }
 }
 
@@ -163,10 +125,10 @@ fn index_text(
     key: KeyOrdinal,
     text: &[u8],
     row: u32,
-    cached: Option<&mut DictionaryValueInfo>,
+    cached: Option<&mut Option<KnownTerm>>,
 ) -> Result<Option<TermOrdinal>, BlockError> {
     terms.add_key_row(key, row);
-    if let Some(known) = cached.as_deref().filter(|known| known.term != NONE) {
+    if let Some(Some(known)) = cached.as_deref() {
         terms.add_term_row(known.term, row);
         return Ok(known.is_unique_value.then_some(known.term));
     }
@@ -175,7 +137,7 @@ fn index_text(
     }
     let (code, bytes) = text_term(text);
     if let (Some(cached), Some(term)) = (cached, terms.add(key, code, &bytes, row)) {
-        *cached = DictionaryValueInfo { term, is_unique_value: code == code::STRING };
+        *cached = Some(KnownTerm { term, is_unique_value: code == code::STRING });
     }
     Ok(None)
 }

@@ -27,13 +27,10 @@ fn check_strings(values: &[Vec<u8>]) {
     let (mut buffer, mut cursor) = (Vec::new(), read.cursor());
     for (at, value) in values.iter().enumerate() {
         assert_eq!(cursor.get(at), Some(value.as_slice()));
-        buffer.clear();
-        assert!(read.append(at, &mut buffer));
-        assert_eq!((read.length(at), &buffer), (Some(value.len()), value));
-        assert!(read.positions(value).contains(&to_u32(at)));
+        let stored = read.get(at).unwrap();
+        assert_eq!((stored.len(), stored.bytes(&mut buffer)), (value.len(), value.as_slice()));
     }
-    assert_eq!(read.length(values.len()), None);
-    assert!(!read.append(values.len(), &mut buffer));
+    assert!(read.get(values.len()).is_none());
     assert_eq!([from.codes, from.text, from.plain].map(|r| r.remaining()), [0, 0, 0]);
 }
 
@@ -78,10 +75,9 @@ proptest! {
         let stored = StoredStreams::new(PageStreams { codes, text, plain });
         if let Ok(read) = StringColumnReader::read(&mut stored.readers(), count, None) {
             let mut out = Vec::new();
-            for at in 0..count {
-                prop_assert_eq!(read.length(at).is_some(), read.append(at, &mut out));
+            for stored in (0..count).filter_map(|at| read.get(at)) {
+                prop_assert_eq!(stored.len(), stored.bytes(&mut out).len());
             }
-            read.positions(b"a");
         }
         if let Ok(read) = IntColumnReader::read(&mut stored.readers(), count) {
             let _ = (0..count).filter_map(|at| read.get(at)).count();

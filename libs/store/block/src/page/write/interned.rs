@@ -2,7 +2,7 @@
 
 use super::{PageSpan, PagesWriter};
 use crate::error::BlockError;
-use crate::page::assemble::missing_value_error;
+use crate::page::fields::missing_value_error;
 use crate::page::interned::{InternedSpan, InternedValue};
 use crate::page::shapes::{ColumnType, FieldEncoding, SpanShapesBuilder};
 use crate::page::shred::{ColumnarFields, ShreddedSpan};

@@ -6,7 +6,7 @@ use hashbrown::HashTable;
 use crate::encoding::codec::to_u32;
 use crate::encoding::compare::bytes_equal;
 use crate::encoding::hash::table_hash;
-use crate::page::assemble::PageTraceRows;
+use crate::page::fields::PageTraceRows;
 use crate::page::shapes::{ColumnType, ShapeField, SpanShapes};
 
 /// Marks a number that is an ordinal in the value dictionary. Only format 4 has such numbers.
