@@ -14,6 +14,9 @@ const ZSTD_LEVEL: i32 = 1;
 /// Groups with one hash are unpacked together, and whoever sends spans can choose their hashes.
 const COLLISIONS_MAX: usize = 4_096;
 
+/// No hash table is this large when it is packed, so a larger chunk is damaged.
+const CHUNK_RAW_BYTES_MAX: usize = 256 << 20;
+
 /// Chunks in ascending order of their first hashes. Their ranges may overlap.
 #[derive(Debug, Clone, Default)]
 pub(super) struct PackedGroups {
@@ -47,7 +50,8 @@ impl PackedGroups {
         let mut runs = places.chunk_by(|a, b| a.0 == b.0).peekable();
         while let Some(run) = runs.next() {
             if run.len() > COLLISIONS_MAX {
-                return Err(QueryError::TooManySeries { limit: COLLISIONS_MAX as u64 });
+                let (what, limit) = ("groups with the same hash", COLLISIONS_MAX as u64);
+                return Err(QueryError::LimitExceeded { what, limit });
             }
             let hash_start = *first_hash.get_or_insert(run[0].0);
             run.iter().for_each(|(_, place)| raw.extend_from_slice(&encoded[place.clone()]));
@@ -130,10 +134,40 @@ impl PackedGroups {
 
 /// The series of a chunk, including those outside of its range of hashes.
 pub(super) fn unpack(chunk: &MetricsChunk) -> Result<Vec<MetricsSeries>, QueryError> {
-    let raw = zstd::decode_all(&*chunk.series).map_err(|_| malformed_error())?;
+    let length = usize::try_from(chunk.raw_length).unwrap_or(usize::MAX).min(CHUNK_RAW_BYTES_MAX);
+    let raw = zstd::bulk::decompress(&chunk.series, length).map_err(|_| malformed_error())?;
     let (mut rest, mut all) = (&*raw, Vec::new());
     while !rest.is_empty() {
         all.push(MetricsSeries::decode_length_delimited(&mut rest).map_err(|_| malformed_error())?);
     }
     Ok(all)
+}
+
+#[cfg(test)]
+mod tests {
+    use clew_traceql::series::LabelValue;
+    use clew_traceql::value::Static;
+
+    use super::*;
+
+    /// Copies of one group, which all have the same hash.
+    fn pack_copies(count: usize) -> Result<Vec<MetricsChunk>, QueryError> {
+        let group = (GroupKey::from([LabelValue(Static::Int(7))]), GroupSeries::default());
+        PackedGroups::pack(std::iter::repeat_n(group, count), 1 << 10)
+            .map(PackedGroups::into_chunks)
+    }
+
+    #[test]
+    fn a_chunk_unpacks_to_no_more_than_its_stated_length() {
+        let mut chunk = pack_copies(COLLISIONS_MAX).unwrap().remove(0);
+        assert_eq!(unpack(&chunk).unwrap().len(), COLLISIONS_MAX);
+        chunk.raw_length -= 1;
+        assert!(unpack(&chunk).is_err());
+    }
+
+    #[test]
+    fn too_many_groups_with_one_hash_are_refused_as_such() {
+        let error = pack_copies(COLLISIONS_MAX + 1).unwrap_err().to_string();
+        assert!(error.contains("more than 4096 groups with the same hash"), "{error}");
+    }
 }
