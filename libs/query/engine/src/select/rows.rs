@@ -129,6 +129,11 @@ pub(super) fn condition_rows(
             Ok(CandidateRows { set: OrdinalSet::Some(rows), exact })
         }
         Prefilter::And(parts) => rows_for_all_conditions(index, parts),
+        // Each alternative by itself would pass over all resources.
+        Prefilter::Or(_) if is_on_resources(prefilter) => {
+            let LookupResult { rows, exact } = index.lookup_resources(&[prefilter])?;
+            Ok(CandidateRows { set: OrdinalSet::Some(rows), exact })
+        }
         Prefilter::Or(parts) => {
             let mut rows = RowSet::new();
             let mut exact = true;
