@@ -381,13 +381,16 @@ impl IndexSource for BlockSearcher {
         ordinals: &[u32],
         visit: &mut dyn FnMut(u32, ValueRows<'_>),
     ) -> Result<(), BlockError> {
+        let mut wanted = ordinals.iter().peekable();
         // Each lookup of a single term would decode a block of the dictionary.
         self.visit_terms(record_key(kind), None, &mut |term| {
             let ordinal = term.value.try_into().map_or(u32::MAX, u32::from_be_bytes);
-            if ordinals.binary_search(&ordinal).is_ok() {
-                self.visit_rows(&term.address, &mut |rows| visit(ordinal, rows))?;
+            while let Some(next) = wanted.next_if(|next| **next <= ordinal) {
+                if *next == ordinal {
+                    self.visit_rows(&term.address, &mut |rows| visit(ordinal, rows))?;
+                }
             }
-            Ok(ControlFlow::Continue(()))
+            Ok(wanted.peek().map_or(ControlFlow::Break(()), |_| ControlFlow::Continue(())))
         })
     }
 
