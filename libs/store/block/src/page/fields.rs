@@ -171,13 +171,14 @@ impl PageFields {
         let mut open = (0..).map(|at| column.locate(at));
         for (offset, row) in (0..).zip(self.rows.all()) {
             let fields = shapes.value_fields(row.shape);
-            let Some(last) = fields.iter().rposition(|of| *of == field) else { continue };
-            let mut slots = self.rows.slots(row);
-            for of in &fields[..=last] {
+            if !fields.contains(&field) {
+                continue;
+            }
+            let (mut slots, mut passed) = (self.rows.slots(row), 0);
+            for at in (0..fields.len()).filter(|at| fields[*at] == field) {
+                slots.skip(at - std::mem::replace(&mut passed, at + 1));
                 let constant = slots.next_constant().map(ValueLocation::Shared);
-                if *of == field
-                    && let Some(location) = constant.or_else(|| open.next()?)
-                {
+                if let Some(location) = constant.or_else(|| open.next()?) {
                     visit(offset, location);
                 }
             }

@@ -5,6 +5,9 @@
 
 use std::ops::Range;
 
+use fearless_simd::prelude::*;
+use fearless_simd::{Level, dispatch, u8x64};
+
 use super::PAGE;
 use super::read_values::{IntColumnReader, StreamReaders};
 use super::shapes::SpanShapes;
@@ -15,6 +18,12 @@ use crate::format::page_entry::PageEntry;
 
 /// The size of the longest varint in a type.
 const NUMBER_BYTES_MAX: usize = 5;
+
+/// The bit that all but the last byte of a varint have.
+const MORE_BYTES: u8 = 0x80;
+
+/// So many bytes of slots are tested at once.
+const LANES: usize = 64;
 
 const fn corrupt(reason: &'static str) -> BlockError {
     BlockError::corrupt(PAGE, reason)
@@ -33,7 +42,7 @@ pub(super) struct PageRow {
 #[derive(Debug, Clone, Default)]
 pub(super) struct PageRows {
     rows: Vec<PageRow>,
-    /// The stored type of each row.
+    /// The stored type of each row, and then [`LANES`] bytes of padding.
     types: Vec<u8>,
     /// The field of each open slot in these.
     open_fields: Vec<u32>,
@@ -41,19 +50,54 @@ pub(super) struct PageRows {
 
 /// The slots of a row, one for each field of its shape that has a value.
 #[derive(Debug)]
-pub(super) struct RowSlots<'a>(SectionReader<'a>);
+pub(super) struct RowSlots<'a>(&'a [u8]);
 
 impl RowSlots<'_> {
     /// The ordinal of the next constant, or `None` if that value is open. A malformed slot names a
     /// constant that does not exist.
     #[inline]
     pub(super) fn next_constant(&mut self) -> Option<u32> {
-        let slot = match self.0.remaining() {
-            0 => OPEN,
-            _ => self.0.varint_u32().unwrap_or(u32::MAX),
-        };
+        let mut reader = SectionReader::new(PAGE, self.0);
+        let slot = if self.0.is_empty() { OPEN } else { reader.varint_u32().unwrap_or(u32::MAX) };
+        self.0 = &self.0[self.0.len() - reader.remaining()..];
         slot.checked_sub(1)
     }
+
+    /// Passes some slots without decoding them.
+    #[inline]
+    pub(super) fn skip(&mut self, mut count: usize) {
+        while count > 0
+            && let Some(byte) = self.0.split_off_first()
+        {
+            count -= usize::from(*byte < MORE_BYTES);
+        }
+    }
+}
+
+/// Appends the field of each open slot of a row. `padded` begins with the slots, which take `length` bytes, and
+/// has [`LANES`] more. `None` unless there is one slot for each of the `fields`.
+#[inline(always)]
+fn find_open_fields(
+    simd: impl Simd,
+    (padded, length): (&[u8], usize),
+    fields: &[u32],
+    open_fields: &mut Vec<u32>,
+) -> Option<()> {
+    let mut slot = 0;
+    for start in (0..length).step_by(LANES) {
+        let bytes = u8x64::load_array_ref(simd, padded[start..].first_chunk()?);
+        let within = u64::MAX >> (LANES - LANES.min(length - start));
+        let last_bytes = bytes.simd_lt(MORE_BYTES).to_bitmask() & within;
+        // Only an open slot has a zero byte.
+        let mut open = bytes.simd_eq(0u8).to_bitmask() & within;
+        while open != 0 {
+            let earlier = last_bytes & ((1 << open.trailing_zeros()) - 1);
+            open_fields.push(*fields.get(slot + earlier.count_ones() as usize)?);
+            open &= open - 1;
+        }
+        slot += last_bytes.count_ones() as usize;
+    }
+    (slot == fields.len()).then_some(())
 }
 
 impl PageRows {
@@ -73,30 +117,38 @@ impl PageRows {
             return Err(corrupt("it has more values than bytes"));
         }
         // The types of a page are spread over the table. In a short loop, their cache misses overlap.
+        stored.push(&[0; LANES]);
         let types = stored.concat();
-        // Only an open slot has a zero byte. The loop below writes one entry ahead.
-        let mut open_fields = vec![0; types.iter().filter(|byte| **byte == 0).count() + 1];
-        let (mut rows, mut end, mut open) = (Vec::with_capacity(stored.len()), 0, 0);
+        stored.pop();
+        let rows = Vec::with_capacity(stored.len());
+        let mut read = PageRows { rows, types, open_fields: Vec::new() };
+        dispatch!(Level::new(), simd => read.parse_types(simd, &stored, shapes))?;
+        read.checked(entry, shapes)
+    }
+
+    /// Adds a row for each of the `stored` types, which have been copied to `self.types`.
+    #[inline(always)]
+    fn parse_types(
+        &mut self,
+        simd: impl Simd,
+        stored: &[&[u8]],
+        shapes: &SpanShapes,
+    ) -> Result<(), BlockError> {
+        let PageRows { rows, types, open_fields } = self;
+        let mut end = 0;
         for length in stored.iter().map(|of| of.len()) {
             let mut reader = SectionReader::new(PAGE, &types[end..end + length]);
             let (shape, scope) = (reader.varint_u32()?, reader.varint_u32()?);
             end += length;
-            let (start, first_open) = (end - reader.remaining(), open);
-            let (fields, mut slot) = (shapes.value_fields(shape), 0);
-            // Branches on the slots could not be predicted.
-            for byte in &types[start..end] {
-                open_fields[open] = *fields.get(slot).ok_or(corrupt("a type is too long"))?;
-                open += usize::from(*byte == 0);
-                slot += usize::from(*byte < 0x80);
-            }
-            if slot != fields.len() {
-                return Err(corrupt("a type is too short"));
-            }
+            let (start, first_open) = (end - reader.remaining(), to_u32(open_fields.len()));
+            let slots = (&types[start..], end - start);
+            find_open_fields(simd, slots, shapes.value_fields(shape), open_fields)
+                .ok_or(corrupt("a type does not fit its shape"))?;
             let (slots, open_fields) =
-                (to_u32(start)..to_u32(end), to_u32(first_open)..to_u32(open));
+                (to_u32(start)..to_u32(end), first_open..to_u32(open_fields.len()));
             rows.push(PageRow { shape, scope, slots, open_fields });
         }
-        PageRows { rows, types, open_fields }.checked(entry, shapes)
+        Ok(())
     }
 
     /// Reads the shape and the scope of each row, before format 4.
@@ -135,8 +187,7 @@ impl PageRows {
 
     #[inline]
     pub(super) fn slots(&self, row: &PageRow) -> RowSlots<'_> {
-        let slots = &self.types[row.slots.start as usize..row.slots.end as usize];
-        RowSlots(SectionReader::new(PAGE, slots))
+        RowSlots(&self.types[row.slots.start as usize..row.slots.end as usize])
     }
 
     /// The field of each value of a row that the page stores.
@@ -171,19 +222,21 @@ impl PageRows {
 mod tests {
     use bytes::Bytes;
     use clew_model::TraceId;
+    use proptest::collection::vec;
+    use proptest::prelude::*;
 
     use super::super::shapes::{FieldEncoding, SpanShapesBuilder};
     use super::super::types::{SpanType, SpanTypesBuilder};
     use super::*;
     use crate::format::footer::FormatVersion;
 
-    /// A page with a row for each list of slots. All have one shape, whose fields with values are returned.
-    fn read(rows: &[&[u32]]) -> (Result<PageRows, BlockError>, SpanShapes, [u32; 3]) {
+    /// A page with a row for each list of slots. All have one shape with so many values, whose fields are returned.
+    fn read(values: u8, rows: &[&[u32]]) -> (Result<PageRows, BlockError>, SpanShapes, Vec<u32>) {
         let mut shapes = SpanShapesBuilder::new(0);
-        let mut field = |encoding, name: &[u8]| shapes.field(0, encoding, false, name).unwrap();
-        let [a, b, c] = [b"a", b"b", b"c"].map(|name| field(FieldEncoding::Text, name));
-        let without_value = field(FieldEncoding::True, b"d");
-        let shape = shapes.shape(&[a, without_value, b, c]).unwrap();
+        let mut field = |encoding, name: u8| shapes.field(0, encoding, false, &[name]).unwrap();
+        let fields = Vec::from_iter((0..values).map(|name| field(FieldEncoding::Text, name)));
+        let without_value = field(FieldEncoding::True, 0);
+        let shape = shapes.shape(&[&[without_value], &fields[..]].concat()).unwrap();
         let mut types = SpanTypesBuilder::new(0);
         let intern = |slots: &&[u32]| {
             let ordinal =
@@ -205,27 +258,38 @@ mod tests {
         };
         let (from, shapes) =
             (&mut StreamReaders::new(PAGE, &codes, &empty, &empty), shapes.shapes());
-        (PageRows::read_typed(from, &entry, shapes, types.types()), shapes.clone(), [a, b, c])
+        (PageRows::read_typed(from, &entry, shapes, types.types()), shapes.clone(), fields)
     }
 
-    #[test]
-    fn open_slots_are_found_between_constants_of_any_length() {
-        let (rows, shapes, [a, b, c]) =
-            read(&[&[128, OPEN, 1 << 14], &[1, 2, 3], &[OPEN, 256, OPEN]]);
-        let rows = rows.unwrap();
-        let open = rows.all().iter().map(|row| rows.open_fields(row, &shapes));
-        assert_eq!(Vec::from_iter(open), [&[b][..], &[], &[a, c]]);
-        let mut slots = rows.slots(&rows.all()[0]);
-        assert_eq!([(); 3].map(|()| slots.next_constant()), [Some(127), None, Some((1 << 14) - 1)]);
-        let mut counts = vec![0; shapes.fields().len()];
-        rows.count_open(1..3, &shapes, &mut counts);
-        assert_eq!([a, b, c].map(|field| counts[field as usize]), [1, 0, 1]);
+    proptest! {
+        #[test]
+        fn open_slots_are_found_between_constants_of_any_length(
+            types in vec(vec(prop_oneof![Just(OPEN), 127..130u32, (0..32u32).prop_map(|bit| 1 << bit)], 70), 1..5),
+            skipped in 0..70usize,
+        ) {
+            let (rows, shapes, fields) = read(70, &Vec::from_iter(types.iter().map(Vec::as_slice)));
+            let (rows, mut counts) = (rows.unwrap(), vec![0; shapes.fields().len()]);
+            for (row, slots) in rows.all().iter().zip(&types) {
+                let open = fields.iter().zip(slots).filter(|(_, slot)| **slot == OPEN);
+                prop_assert!(open.map(|(field, _)| field).eq(rows.open_fields(row, &shapes)));
+                let mut read = rows.slots(row);
+                read.skip(skipped);
+                for slot in &slots[skipped..] {
+                    prop_assert_eq!(read.next_constant(), slot.checked_sub(1));
+                }
+            }
+            rows.count_open(1..types.len(), &shapes, &mut counts);
+            for (at, field) in fields.iter().enumerate() {
+                let open = types[1..].iter().filter(|slots| slots[at] == OPEN);
+                prop_assert_eq!(counts[*field as usize], open.count());
+            }
+        }
     }
 
     #[test]
     fn a_type_that_does_not_fit_its_shape_is_damage() {
         for slots in [&[1, OPEN][..], &[1, OPEN, 2, OPEN]] {
-            assert!(matches!(read(&[slots]).0, Err(BlockError::Corrupt { .. })), "{slots:?}");
+            assert!(matches!(read(3, &[slots]).0, Err(BlockError::Corrupt { .. })), "{slots:?}");
         }
     }
 }
