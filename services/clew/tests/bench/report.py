@@ -67,13 +67,15 @@ def list_published() -> dict[str, Benchmark]:
     return {
         "one-node": Benchmark(span_cost, runs=3),
         "three-nodes": Benchmark([*span_cost, "--no-shop", "--nodes=3"], runs=3),
-        "small-flushes": Benchmark([*span_cost, "--no-shop", "--set=ingester.flush.bytes_max=80MiB"], runs=3),
+        # A merge waits for 24 flushes. At this speed, each grows to twice the limit while it drains.
+        "small-flushes": Benchmark([*span_cost, "--no-shop", "--set=ingester.flush.spans_max=40000"], runs=3),
         "small-tenants": Benchmark(script("block_sizes.py")),
         "live": Benchmark([*span_cost, "--no-shop", "--live"]),
         "clickhouse": Benchmark(comparison, summarize=summarize_comparison),
         "shards": Benchmark(script("scale_out.py")),
         "two-hours": Benchmark(script("page_cost.py")),
         "zones": Benchmark(script("zone_cost.py", MINIO)),
+        "writes": Benchmark(script("write_cost.py"), runs=3),
     }
 
 
@@ -82,7 +84,6 @@ def list_unpublished(profile: str) -> dict[str, list[str]]:
     drill_size = {"DRILL_SERVICES": "1000", "DRILL_RATE": "2000", "DRILL_BACKFILL_SECONDS": "360"}
     return {
         "reads": script("read_cost.py"),
-        "writes": script("write_cost.py"),
         "refresh": script("refresh_cost.py"),
         "long-run": script("long_run.py", MINIO),
         "watch": script("watch_cost.py"),

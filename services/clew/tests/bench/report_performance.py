@@ -37,9 +37,6 @@ LIVE_REQUESTS = {
     "service map": "service map",
 }
 
-# The pages name the commit of each of these parts beside its figures.
-DATED_APART = ("clickhouse", "zones")
-
 # These are always shown. Any other query is shown if Clew loses it.
 COMPARED_QUERIES = [
     "trace by ID", "unique value", "Drilldown's first screen", "scan of two attributes", "many results", "top 10 users",
@@ -57,7 +54,9 @@ PAGE_NAMES = {"home": "Home", "diagnose": "Diagnose", "map": "Map", "errors": "E
 def stored_bytes(parts: Figures) -> dict[str, float]:
     sizes = parts["two-hours"]["bytes per span"]
     # Only days that are over are merged. Their sums have the same steps as those of expired spans, or fewer.
-    return sizes | {"merged rollups of days": sizes["rollups of expired spans"]}
+    days = sizes["rollups of expired spans"]
+    # A busy hour is only merged when it is about to leave the checkpoint, from which it is added up.
+    return sizes | {"merged rollups of days": days, "merged rollups of hours": sizes["checkpoints and head sums"]}
 
 
 def retained_bytes(parts: Figures) -> dict[str, float]:
@@ -106,7 +105,6 @@ def comparison_figures(comparison: Figures) -> dict[str, str]:
     lost = [name for name, query in queries.items() if query["clew_ms"] > query["clickhouse_ms"]]
     shown = {name: queries[name] for name in COMPARED_QUERIES + lost}
     return {
-        "clickhouse-commit": comparison["commit"],
         "clickhouse-version": ".".join(comparison["clickhouse_version"].split(".")[:2]),
         "clickhouse-load": table(["", "ClickHouse", "Clew", "ratio"], [
             comparison_row("insert, CPU seconds per million spans", *inserts),
@@ -133,14 +131,20 @@ def shard_figures(shards: Figures) -> dict[str, str]:
     }
 
 
+def write_table(costs: Figures) -> str:
+    return table(["", CPU, "against protobuf"],
+                 [[name, cost, cost / costs["OTLP protobuf"]] for name, cost in costs.items()])
+
+
 def performance_figures(results: Figures) -> dict[str, str]:
     parts = results["parts"]
     one, live, hours = parts["one-node"], parts["live"], parts["two-hours"]
     latencies, pages = live["latencies"], hours["pages"]["1 h"]
     return comparison_figures(parts["clickhouse"]) | shard_figures(parts["shards"]) | {
-        "commit": " and ".join(sorted({part["commit"] for name, part in parts.items() if name not in DATED_APART})),
+        "commit": " and ".join(sorted({part["commit"] for part in parts.values()})),
         "machine": results["machine"],
         "span-cost": span_cost_table(parts),
+        "writes": write_table(parts["writes"][CPU]),
         "node-rate": number(one["spans per second"]),
         "cluster-rate": number(parts["three-nodes"]["spans per second"]),
         "block-bytes": number(one["bytes per span in blocks"]),

@@ -13,6 +13,7 @@ import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from http.client import HTTPConnection
+from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
 
@@ -118,17 +119,21 @@ def list_ways(traces: list[bytes], lines: list[bytes], per_request: int,
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--spans", type=int, default=200_000)
-    traces, lines = export_traces(parser.parse_args().spans)
+    parser.add_argument("--json", type=Path, metavar="FILE", help="also write the figures to this file")
+    options = parser.parse_args()
+    traces, lines = export_traces(options.spans)
     spans, zipkin = sum(1 for trace in traces for _ in list_spans(trace)), f"127.0.0.1:{free_ports(1)[0]}"
-    settings, costs = ["querier.incidents.enabled=false", "zipkin.enabled=true", f"zipkin.addr={zipkin}"], []
+    settings, costs = ["querier.incidents.enabled=false", "zipkin.enabled=true", f"zipkin.addr={zipkin}"], {}
     print(f"{'':<34}CPU seconds per million spans, and against protobuf")
     for name, send in list_ways(traces, lines, max(1, REQUEST_SPANS * len(traces) // spans), zipkin).items():
         with contextlib.closing(Clew(settings)) as server:
             idle = cpu_seconds(server.start())
             send(server)
             server.flush()
-            costs.append((cpu_seconds(server) - idle) / spans * 1e6)
-        print(f"{name:<34}{costs[-1]:6.1f} {costs[-1] / costs[0]:6.2f}", flush=True)
+            costs[name] = (cpu_seconds(server) - idle) / spans * 1e6
+        print(f"{name:<34}{costs[name]:6.1f} {costs[name] / costs['OTLP protobuf']:6.2f}", flush=True)
+    if options.json:
+        options.json.write_text(json.dumps({"CPU seconds per million spans": costs}))
 
 
 if __name__ == "__main__":
