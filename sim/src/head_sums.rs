@@ -1,4 +1,4 @@
-//! Counts from checkpoints and from head sums stay right while traces continue (P2, P3), after a
+//! Counts from cached joins and from head sums stay right while traces continue (P2, P3), after a
 //! deletion (D1), and while shards have no leader or blocks cannot be read (P3, P4).
 
 use std::time::Duration;
@@ -28,7 +28,7 @@ const REFRESHES: usize = 4;
 const REFRESH_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Enough for several updates and flushes.
-const UPDATE_STEPS: usize = 10;
+const INCREMENT_STEPS: usize = 10;
 
 pub(crate) const fn has_head_sums(seed: u64) -> bool {
     seed % 4 == 2
@@ -49,7 +49,7 @@ impl ClientActors {
         }
         cluster.clock.sleep(FLUSHED).await;
         self.refresh_dashboard(group).await;
-        self.check_updates(group).await;
+        self.check_increments(group).await;
         self.delete_traces(TENANT, few).await;
         self.refresh_dashboard(group).await;
         self.check_without_ingesters(group, cluster).await;
@@ -57,25 +57,26 @@ impl ClientActors {
     }
 
     /// Traces continue between the updates of head sums, in the same head and across its flushes.
-    async fn check_updates(&self, group: GroupIndex) {
+    async fn check_increments(&self, group: GroupIndex) {
         let traces = self.new_traces(TENANT, TRACES);
         // A flush splits each of those. These take only two steps, so some stay in one head.
         let short_traces = self.new_traces(TENANT, TRACES);
-        for step in 0..UPDATE_STEPS {
+        for step in 0..INCREMENT_STEPS {
             // Each trace gets its spans in turn, and then a retry.
             let with_span = |(at, trace): (usize, &TraceIndex)| {
-                let position = step.checked_sub(at % UPDATE_STEPS / 2)?;
+                let position = step.checked_sub(at % INCREMENT_STEPS / 2)?;
                 (position <= SPANS_PER_TRACE).then_some((*trace, position % SPANS_PER_TRACE))
             };
             let with_short_span = |(at, trace): (usize, &TraceIndex)| {
-                let position = step.checked_sub(at % (UPDATE_STEPS - 1))?;
+                let position = step.checked_sub(at % (INCREMENT_STEPS - 1))?;
                 (position < 2).then_some((*trace, position))
             };
+            // In one request, because many new log entries make an update a full one.
             let mut spans = Vec::from_iter(traces.iter().enumerate().filter_map(with_span));
             spans.extend(short_traces.iter().enumerate().filter_map(with_short_span));
             self.send_span_refs(TENANT, spans).await;
             self.client.clock.sleep(2 * REFRESH_INTERVAL).await;
-            // New spans may be missing, but none may count twice.
+            // New spans may be missing, but none may count twice. A later full update would hide that.
             let querier = self.pick(&self.queriers);
             self.check_count_since(group, CountQuery::Dashboard, querier, Some(&[])).await;
         }

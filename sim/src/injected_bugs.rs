@@ -14,7 +14,7 @@ use crate::fault_kind::TargetedFault;
 pub const DETECTION_SEEDS_MAX: u64 = 12;
 
 /// Name and meaning of every injected bug.
-pub const INJECTED_BUGS: [(&str, &str); 67] = [
+pub const INJECTED_BUGS: [(&str, &str); 69] = [
     ("bug::ack_before_commit", "a batch is acknowledged before it is committed"),
     ("bug::log_not_synced", "an append to the log is not synced"),
     ("bug::vote_not_saved", "a vote is not saved"),
@@ -59,7 +59,12 @@ pub const INJECTED_BUGS: [(&str, &str); 67] = [
     ("bug::incomplete_retraction", "a retry counts again while its summed block cannot be read"),
     ("bug::checkpoint_of_deleted", "a checkpoint is still used after a deletion"),
     ("bug::settled_for_ever", "a head's rollup keeps a trace that has continued"),
+    ("bug::joined_for_ever", "the cached join of a split trace is used although it has continued"),
     ("bug::sums_without_sampled", "sums leave out the blocks whose spans were all sampled away"),
+    (
+        "bug::changes_without_retractions",
+        "an increment of head sums counts a continued trace again",
+    ),
     ("bug::head_sums_of_any_age", "head sums are used although they could not be updated"),
     ("bug::head_sums_of_deleted", "head sums are still used after a deletion"),
     ("bug::head_sums_without_shard", "heads are summed while a shard has no leader"),

@@ -106,6 +106,10 @@ impl Shard {
                 &self.deps.tasks,
                 &self.deps.cpu,
             );
+            let source = match cut.summed_upto {
+                Some(index) => source.with_summed_rows(table.rows_through(index)),
+                None => source,
+            };
             match cut.reads_logs {
                 true => source.logs(),
                 false => (rows.spans > 0 || counts_usage && rows.logs > 0)

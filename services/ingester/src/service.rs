@@ -204,7 +204,10 @@ impl ShardService for ShardServer {
         self.handle_call("cut", async {
             let tenant = parse_tenant(&message.tenant)?;
             let shard = self.shard(message.shard)?;
-            let upto = shard.cut(message.incarnation).await?;
+            let upto = match message.upto {
+                Some(upto) => upto,
+                None => shard.cut(message.incarnation).await?,
+            };
             let cut = Cut {
                 shard: message.shard,
                 incarnation: message.incarnation,
@@ -213,7 +216,11 @@ impl ShardService for ShardServer {
                 stretch: shard.head_epoch(),
                 ..Cut::default()
             };
-            let answer = match shard.open_cut(&tenant, &cut, message.lease).await? {
+            let sources = match message.upto {
+                Some(_) => shard.head_sources(&tenant, &cut).await?,
+                None => shard.open_cut(&tenant, &cut, message.lease).await?,
+            };
+            let answer = match sources {
                 HeadSources::Tables(tables) => {
                     let sources = shard.sources(&tables, &cut, None);
                     let mut split_ids = require_complete(self.engine.split_ids(&sources).await)?;
@@ -238,9 +245,7 @@ impl ShardService for ShardServer {
         let method = leaf_operation.as_ref().map_or("ask", query_label);
         self.handle_call(method, async {
             let leaf_operation = leaf_operation.ok_or_else(|| missing("leaf_operation"))?;
-            let Some(LeafSources::Head(cut @ Cut { summed_upto: None, .. })) = leaf_sources else {
-                return Err(missing("a whole cut"));
-            };
+            let Some(LeafSources::Head(cut)) = leaf_sources else { return Err(missing("cut")) };
             let shard = self.shard(cut.shard)?;
             let result = match shard.head_sources(&parse_tenant(&tenant)?, &cut).await? {
                 HeadSources::Tables(tables) => {

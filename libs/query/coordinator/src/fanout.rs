@@ -6,6 +6,7 @@ pub(crate) mod block_set;
 pub(crate) mod blocks;
 pub(crate) mod context;
 pub(crate) mod heads;
+pub(crate) mod join_cache;
 mod leaf;
 pub(crate) mod leaf_query;
 pub(crate) mod local_blocks;

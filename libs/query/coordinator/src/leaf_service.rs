@@ -154,8 +154,7 @@ impl QueryContext {
         let mut snapshot =
             TenantSnapshot::without_heads(&view, &tenant).with_sources(blocks, |_| false);
         for Head { cut, split_ids } in heads {
-            let cut = cut.filter(|cut| cut.summed_upto.is_none());
-            let cut = cut.ok_or_else(|| invalid_request("a head needs a whole cut"))?;
+            let cut = cut.ok_or_else(|| invalid_request("a head needs a cut"))?;
             snapshot.head_split_ids.insert(cut.shard, decode_set(&split_ids)?);
             snapshot.cuts.push(cut);
         }

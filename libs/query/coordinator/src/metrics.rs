@@ -19,6 +19,7 @@ pub(crate) struct CoordinatorMetrics {
     pub(crate) checkpoint_restarts: IntCounter,
     pub(crate) run_partitions: IntCounter,
     pub(crate) head_sum_updates: IntCounter,
+    pub(crate) head_sum_increments: IntCounter,
     pub(crate) head_sum_reads: IntCounter,
     pub(crate) head_sum_misses: IntCounter,
     /// By kind of sums.
@@ -97,6 +98,10 @@ impl CoordinatorMetrics {
             head_sum_updates: metrics.counter(
                 "clew_querier_head_sum_updates_total",
                 "Times that the heads of a tenant were summed for requests with max_age.",
+            ),
+            head_sum_increments: metrics.counter(
+                "clew_querier_head_sum_increments_total",
+                "Updates of head sums that only counted the traces that had changed since the last one.",
             ),
             head_sum_reads: metrics.counter(
                 "clew_querier_head_sum_reads_total",

@@ -2,10 +2,13 @@
 //! and this process counts split traces.
 //!
 //! Blocks that a checkpoint has summed are only read for the traces that continue in other sources.
-//! These are counted as a whole, and what the sums have of them is retracted.
+//! These are counted as a whole, and what the sums have of them is retracted. In an increment, the
+//! same holds for all blocks, and for the earlier entries of heads.
 
+mod cached_joins;
 mod detached_logs;
 mod split_traces;
+mod trace_versions;
 
 use std::collections::BTreeSet;
 
@@ -107,7 +110,8 @@ impl ShardQuery for RollupPlan {
             });
             blocks.extend(with_logs);
         }
-        blocks.retain(|block| !block.is_summed);
+        let is_increment = scope.snapshot.is_increment();
+        blocks.retain(|block| !block.is_summed && !is_increment);
         let parts = scope.query_leaves(&blocks, &RollupLeafQuery(plan), missing).await?;
         let mut reservation = memory_budget::new_reservation();
         reservation.set(parts.iter().map(PartialRollup::bytes).sum()).await?;
@@ -115,9 +119,13 @@ impl ShardQuery for RollupPlan {
         drop(reservation);
         // There is no limit on spans that were counted by indexes.
         scope.context.check_cost(&Inspected { spans: 0, ..partial.inspected })?;
+        let counter = SplitTraceCounter { scope, plan: self };
         // A new fragment outside of the range can change how the summed ones in it count.
-        if scope.snapshot.has_summed_blocks() {
+        if is_increment {
+            partial.split = Box::pin(counter.changed_traces(&split, missing)).await?.ids().to_vec();
+        } else if scope.snapshot.has_summed_blocks() {
             partial.split = split.ids().to_vec();
+            partial = Box::pin(counter.add_cached_joins(partial, deferred)).await?;
         }
         self.join(scope, partial, deferred, missing).await
     }

@@ -3,6 +3,7 @@
 pub(crate) mod block_ref;
 pub(crate) mod catalog_view;
 pub(crate) mod coverage;
+mod increment;
 pub(crate) mod open_cuts;
 pub(crate) mod rings;
 pub(crate) mod selection;

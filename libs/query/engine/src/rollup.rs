@@ -117,7 +117,7 @@ impl QueryEngine {
         let mut meter = QueryMeter::new(&self.limits, sources);
         let (mut rolled_up, mut failed) = (PartialRollup::default(), BTreeMap::new());
         let mut reservation = memory_budget::new_reservation();
-        let sum = RollupSum::new(plan.selection());
+        let [sum, retractions] = [(); 2].map(|()| RollupSum::new(plan.selection()));
         let overlaps = |source: &Arc<dyn SpanSource>| {
             let info = source.info();
             plan.overlaps(info.min_time, info.max_time, info.spans)
@@ -135,13 +135,17 @@ impl QueryEngine {
             let rest =
                 async { self.complete(sources[at].as_ref(), plan, answer?, &mut meter).await };
             match rest.await {
-                Ok(PartialRollup { rollup, split, .. }) => {
+                Ok(PartialRollup { rollup, retracted, split, .. }) => {
+                    if !retracted.is_empty() {
+                        let sum = retractions.clone();
+                        self.tasks.compute(move || sum.add(retracted)).await?;
+                    }
                     if !rollup.is_empty() || rollup.is_without_ids() {
                         let sum = sum.clone();
                         self.tasks.compute(move || sum.add(rollup)).await?;
                     }
                     rolled_up.split.extend(split);
-                    reservation.set(sum.bytes() + rolled_up.bytes()).await?;
+                    reservation.set(sum.bytes() + retractions.bytes() + rolled_up.bytes()).await?;
                 }
                 Err(error) => {
                     failed.insert(at, error.into_source_error()?);
@@ -150,7 +154,8 @@ impl QueryEngine {
         }
         drop(answers);
         rolled_up.inspected = meter.finish();
-        rolled_up.rollup = self.tasks.compute(move || sum.take()).await?;
+        [rolled_up.rollup, rolled_up.retracted] =
+            self.tasks.compute(move || [sum, retractions].map(RollupSum::take)).await?;
         Ok(LeafOutcome { response: rolled_up, failed: failures(sources, failed) })
     }
 
@@ -197,12 +202,12 @@ impl QueryEngine {
         &self,
         source: &dyn SpanSource,
         plan: &RollupPlan,
-        IndexRollup { rollup, undecided, split, spans }: IndexRollup,
+        IndexRollup { rollup, retracted, undecided, split, spans }: IndexRollup,
         meter: &mut QueryMeter<'_>,
     ) -> Result<PartialRollup, QueryError> {
         meter.record_counted(spans);
         let (mut part, mut reservation) = (
-            PartialRollup { rollup, split, ..PartialRollup::default() },
+            PartialRollup { rollup, retracted, split, ..PartialRollup::default() },
             memory_budget::new_reservation(),
         );
         for ordinals in undecided.chunks(self.limits.batch_traces_max.max(1)) {

@@ -210,8 +210,14 @@ impl RunningIngester {
         let incarnation = self.watermark().0;
         let lease =
             Some(CutLease { querier: 1, sequence: watermark, watermark, timeout_millis: u64::MAX });
-        let request =
-            CutRequest { tenant: tenant.to_owned(), shard: 0, incarnation, watermark, lease };
+        let request = CutRequest {
+            tenant: tenant.to_owned(),
+            shard: 0,
+            incarnation,
+            watermark,
+            lease,
+            upto: None,
+        };
         self.client.cut(request).await.unwrap().into_inner().cut_result.unwrap()
     }
 

@@ -1,4 +1,4 @@
-//! Traces that continue after a checkpoint count once, also in the sums that a refresh has cached.
+//! Traces that continue after a checkpoint count once, and are only joined again if they change.
 
 use std::time::Duration;
 
@@ -51,23 +51,32 @@ async fn counts(traffic: &Traffic) -> String {
     format!("{}, {} spans", edges.join("; "), text(&spans["data"]["result"][0]["value"][1]))
 }
 
+/// The traces that were read from the head since the last call.
+fn take_fetched(traffic: &Traffic) -> Vec<TraceId> {
+    std::mem::take(&mut *traffic.cluster.shards[0].fetches.lock()).into_keys().collect()
+}
+
 #[tokio::test]
-async fn traces_that_continue_after_a_checkpoint_count_once() {
+async fn only_the_traces_that_have_changed_are_joined_again() {
     let (traffic, roots) = continued_traces().await;
     assert_eq!(counts(&traffic).await, "api 20 0, 60 spans");
     assert!(traffic.cluster.metric("clew_querier_rollup_checkpoint_reads_total") >= 2);
+    assert_eq!(take_fetched(&traffic).len(), 20);
 
     traffic.add(traffic.root("shop", 59));
     assert_eq!(counts(&traffic).await, "api 20 0, 61 spans");
+    assert_eq!(take_fetched(&traffic), []);
 
-    // The call is at first unanswered.
+    // The call is at first unanswered, so what was joined before has to be taken back.
     let call = traffic.add(traffic.child(&roots[0], "shop").client().with("peer.service", "x"));
     assert_eq!(counts(&traffic).await, "api 20 0; x 1 0, 62 spans");
     traffic.add(traffic.child(&call, "api"));
     assert_eq!(counts(&traffic).await, "api 21 0, 63 spans");
+    assert_eq!(take_fetched(&traffic), [TraceId(roots[0].trace_id)]);
 
     traffic.add(roots[1].clone());
     assert_eq!(counts(&traffic).await, "api 21 0, 63 spans");
+    assert_eq!(take_fetched(&traffic), [TraceId(roots[1].trace_id)]);
     traffic.flush().await;
     assert_eq!(counts(&traffic).await, "api 21 0, 63 spans");
 }

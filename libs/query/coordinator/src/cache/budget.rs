@@ -21,6 +21,7 @@ pub enum CacheKind {
     RollupChunks,
     RollupSubtotals,
     RollupFingerprints,
+    Joins,
     Responses,
     Graphs,
     Diagnoses,
@@ -39,6 +40,7 @@ impl CacheKind {
             CacheKind::RollupChunks => "chunks",
             CacheKind::RollupSubtotals => "subtotals",
             CacheKind::RollupFingerprints => "fingerprints",
+            CacheKind::Joins => "joins",
             CacheKind::Responses => "responses",
             CacheKind::Graphs => "graphs",
             CacheKind::Diagnoses => "diagnoses",
@@ -63,8 +65,8 @@ impl CacheKind {
 
     /// Whether `clew_querier_rollup_cache_bytes` has it, too.
     const fn is_of_rollups(self) -> bool {
-        use CacheKind::{RollupChunks, RollupDirectories, RollupManifests};
-        matches!(self, RollupManifests | RollupDirectories | RollupChunks)
+        use CacheKind::{Joins, RollupChunks, RollupDirectories, RollupManifests};
+        matches!(self, RollupManifests | RollupDirectories | RollupChunks | Joins)
     }
 }
 
@@ -112,6 +114,7 @@ impl CacheBudget {
         match kind {
             CacheKind::TraceFilters => self.filter_bytes,
             CacheKind::RollupSubtotals => self.memory / 32,
+            CacheKind::Joins => self.memory / 64,
             CacheKind::RollupChunks => self.memory / 256 * 3,
             CacheKind::IndexPages | CacheKind::RollupManifests => self.memory / 128,
             CacheKind::RollupDirectories => self.memory / 256,

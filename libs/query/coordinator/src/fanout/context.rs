@@ -10,6 +10,7 @@ use clew_rollup::RollupOptions;
 use clew_runtime::{Clock, Deps, MemoryBudget, ServiceError, TaskSpawner};
 
 use super::block_placer::BlockPlacer;
+use super::join_cache::JoinCache;
 use super::local_blocks::BlockExecutor;
 use crate::cache::CacheBudget;
 use crate::config::CoordinatorConfig;
@@ -30,6 +31,7 @@ pub(crate) struct QueryContext {
     pub(crate) blocks: BlockExecutor,
     pub(crate) indexes: SkipIndexReader,
     pub(crate) placer: BlockPlacer,
+    pub(crate) joins: JoinCache,
     pub(crate) caches: CacheBudget,
     pub(super) reports: DamageReports,
     pub(crate) clock: Clock,
@@ -70,6 +72,7 @@ impl QueryContext {
             shards,
             blocks: BlockExecutor::new(bucket, disk, deps, &config, &caches),
             placer: BlockPlacer::new(clock.clone(), config.hedge_after.0),
+            joins: JoinCache::new(&caches),
             caches,
             reports,
             clock: clock.clone(),

@@ -9,6 +9,7 @@
 pub(super) mod checkpointer;
 mod finder;
 pub(super) mod head_sums;
+mod head_sums_runs;
 mod head_sums_writer;
 pub(super) mod keys;
 pub(super) mod manifest;

@@ -40,8 +40,7 @@ impl SplitTraceCounter<'_> {
         missing: &mut MissingSources,
     ) -> ReadResult<(PartialRollup, MemoryReservation)> {
         let (mut whole, mut reservation) = self.count(split, missing).await?;
-        let snapshot = self.scope.snapshot;
-        let summed = snapshot.has_summed_blocks().then(|| snapshot.with_summed(true));
+        let summed = self.scope.snapshot.summed_sources();
         inject_bug!("bug::checkpoint_without_retractions", let summed = None);
         if let Some(summed) = summed {
             let counter = SplitTraceCounter { scope: self.scope.with_snapshot(&summed), ..self };

@@ -51,6 +51,7 @@ impl ShardClients {
             incarnation: view.incarnation.0,
             watermark: view.watermark.index,
             lease: Some(lease),
+            upto: None,
         };
         for _ in 0..BEHIND_MAX {
             match self.request_cut(&request).await? {
@@ -70,6 +71,21 @@ impl ShardClients {
             }
         }
         Err(ShardSnapshotError::TooOld)
+    }
+
+    /// The same cut from an earlier watermark. `None` unless the leader still has the flushed entries.
+    pub(crate) async fn cut_from(
+        &self,
+        tenant: &TenantId,
+        Cut { shard, incarnation, upto, .. }: Cut,
+        watermark: u64,
+    ) -> Option<ShardSnapshot> {
+        let (tenant, upto) = (tenant.to_string(), Some(upto));
+        let request = CutRequest { tenant, shard, incarnation, watermark, lease: None, upto };
+        let cut_response::CutResult::Taken(taken) = self.request_cut(&request).await.ok()? else {
+            return None;
+        };
+        ShardSnapshot::new(&request, &taken, Vec::new()).ok()
     }
 
     async fn request_cut(

@@ -200,6 +200,12 @@ impl TenantSnapshot {
         }
     }
 
+    /// A snapshot with the same blocks and other heads, whose marks it lacks. It must not outlive this one.
+    pub(crate) fn with_cuts(&self, cuts: Vec<Cut>) -> TenantSnapshot {
+        let blocks = self.blocks_with_spans_or_logs(TimeRange::ALL);
+        TenantSnapshot { cuts, ..self.with_sources(blocks, |_| false) }
+    }
+
     /// The blocks that a checkpoint has summed, or the other sources.
     pub(crate) fn with_summed(&self, is_summed: bool) -> TenantSnapshot {
         let blocks = self.listed.iter().flatten().filter(|block| block.is_summed == is_summed);

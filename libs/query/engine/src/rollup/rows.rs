@@ -32,6 +32,8 @@ const TRACES_PER_STEP: usize = 128;
 #[derive(Debug, Default)]
 pub struct IndexRollup {
     pub(crate) rollup: Rollup,
+    /// See [`PartialRollup::retracted`](super::PartialRollup::retracted).
+    pub(crate) retracted: Rollup,
     /// Ordinals of the traces that have to be decoded. They were not counted.
     pub(crate) undecided: Vec<u32>,
     /// Split traces with spans that may count.

@@ -18,7 +18,7 @@ use clew_traceql::plan::AttributeScope;
 use clew_traceql::value::Static;
 use parking_lot::RwLock;
 
-use self::rollup::SettledTraces;
+use self::rollup::{SettledTraces, TableRows};
 use self::snapshot::TableSnapshot;
 use super::info::SourceInfo;
 use crate::metrics::{CountedSpanIds, MetricsPlan, SourceMetrics, StoredColumn, aggregate_source};
@@ -45,6 +45,8 @@ pub struct TableSource {
     /// If this source has log records, the one with their spans.
     spans: Option<Arc<TableSource>>,
     settled: Option<SettledTraces>,
+    /// The rows whose rollup the caller has already.
+    summed: Option<TableRows>,
 }
 
 #[derive(Clone)]
@@ -105,7 +107,8 @@ impl TableSource {
                 max_time: UnixNanos(max_time),
             }
         });
-        TableSource { info, table, rows_max, tasks, logs: None, spans: None, settled: None }
+        let (logs, spans, settled, summed) = (None, None, None, None);
+        TableSource { info, table, rows_max, tasks, logs, spans, settled, summed }
     }
 
     async fn read_traces(
@@ -228,10 +231,12 @@ impl SpanSource for TableSource {
     async fn roll_up(&self, plan: &RollupPlan, _: &RollupSum) -> Result<IndexRollup, QueryError> {
         let mut counted = self.count_traces(plan).await?;
         if plan.counts_usage() {
-            for source in [self].into_iter().chain(self.logs.as_deref()) {
+            let summed = self.summed.unwrap_or_default();
+            let sources = [self].into_iter().chain(self.logs.as_deref());
+            for (source, first_row) in sources.zip([summed.spans, summed.logs]) {
                 let selection = plan.selection().clone();
                 let add = move |table: &SpanTable, rows_max| {
-                    counted.rollup.add_usage(table.usage(rows_max, &selection));
+                    counted.rollup.add_usage(table.usage(first_row..rows_max, &selection));
                     Ok(counted)
                 };
                 counted = source.compute(add).await?;

@@ -1,12 +1,13 @@
 //! A head that keeps the rollup of its settled traces gives the same results as one that counts them
-//! for every query, and its flush writes the same rollup.
+//! for every query, and its flush writes the same rollup. So does one that only counts its changes.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
 use clew_block::{Block, BlockOptions, SpanTable, TablePrefix, write_block_with_logs};
 use clew_engine::{
-    QueryEngine, QueryLimits, RollupPlan, SettledRollup, SpanSource, TableRows, TableSource,
+    PartialRollup, QueryEngine, QueryLimits, RollupPlan, SettledRollup, SpanSource, TableRows,
+    TableSource,
 };
 use clew_model::TraceId;
 use clew_rollup::{FamilySet, Rollup, RollupOptions, RollupSelection, SeriesFamily};
@@ -82,6 +83,49 @@ proptest! {
             let counted = with_sums(rows, 0).finish_rollup(&RollupOptions::DEFAULT).await.unwrap();
             assert_eq!(counted.is_some(), had_sums);
             assert_eq!(flushed_rollup(&table.read(), counted), flushed_rollup(&table.read(), None));
+        });
+    }
+
+    #[test]
+    fn the_changes_of_a_head_add_up_to_its_rollup(
+        traces in traces(),
+        steps in prop::collection::vec(prop::collection::vec(any::<Index>(), 0..8), 1..8),
+        split in any::<Index>(),
+    ) {
+        let spans = traces.iter().flat_map(|trace| trace.spans.iter().map(|span| encode(trace.id, span)));
+        let spans = Vec::from_iter(spans);
+        prop_assume!(!spans.is_empty());
+        run(async {
+            let deps = Deps::system(1);
+            let engine = QueryEngine::new(deps.tasks.clone(), QueryLimits::default());
+            let (table, mut cuts) = (Arc::new(RwLock::new(SpanTable::new(7))), vec![0]);
+            for arrivals in steps {
+                for at in arrivals {
+                    table.write().push(at.get(&spans)).unwrap();
+                }
+                cuts.push(table.read().row_count());
+            }
+            let source = |rows| TableSource::active("head", Arc::clone(&table), rows, deps.tasks.clone());
+            // Exemplars do not add up, so they are left out.
+            let without_exemplars = |mut rollup: Rollup| {
+                rollup.remove_exemplars();
+                rollup
+            };
+            for selection in selections() {
+                let plan = RollupPlan::new(selection).with_split([TraceId([split.get(&traces).id; 16])]);
+                let count = async |source: TableSource| {
+                    let sources: [Arc<dyn SpanSource>; 1] = [Arc::new(source)];
+                    engine.roll_up(&sources, &plan).await.unwrap().response
+                };
+                let mut sum = PartialRollup::default();
+                for cut in cuts.windows(2) {
+                    let summed = TableRows { spans: cut[0], logs: 0 };
+                    sum.merge(count(source(cut[1]).with_summed_rows(summed)).await);
+                }
+                sum.rollup.subtract_limited(sum.retracted);
+                let whole = count(source(u32::MAX)).await.rollup;
+                assert_eq!(without_exemplars(sum.rollup), without_exemplars(whole));
+            }
         });
     }
 }

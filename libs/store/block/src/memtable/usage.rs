@@ -3,6 +3,7 @@
 
 mod attributes;
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use clew_model::semconv::ResourceAttributes;
@@ -89,13 +90,13 @@ struct MeasuredRows<'a> {
 
 impl<'a> MeasuredRows<'a> {
     /// `None` if there are none.
-    fn new(table: &'a SpanTable, rows_max: u32) -> Option<MeasuredRows<'a>> {
-        let first_row = table.received.first_row;
-        let rows = table.rows.get(first_row as usize..rows_max.min(table.row_count()) as usize);
+    fn new(table: &'a SpanTable, wanted: &Range<u32>) -> Option<MeasuredRows<'a>> {
+        let first_row = table.received.first_row.max(wanted.start);
+        let rows = table.rows.get(first_row as usize..wanted.end.min(table.row_count()) as usize);
         let rows = rows.filter(|rows| !rows.is_empty())?;
         let envelopes = &table.received.envelopes;
         let position = |end: u32| envelopes.partition_point(|(row, _)| *row < end);
-        let envelopes = &envelopes[position(first_row)..position(rows_max)];
+        let envelopes = &envelopes[position(first_row)..position(wanted.end)];
         let mut services = Interner::default();
         let service_of = Vec::from_iter(table.resources.entries().iter().map(|entry| {
             let resource = ResourceAttributes::read(&entry.record.bytes);
@@ -119,7 +120,8 @@ impl<'a> MeasuredRows<'a> {
         // The rows of a service rarely change their minute, so most need no hashing.
         let mut latest: Vec<Option<(Minute, usize)>> = vec![None; self.services.len()];
         let mut envelopes = self.envelopes;
-        let mut records = self.table.received.records.iter();
+        let skipped = self.first_row - self.table.received.first_row;
+        let mut records = self.table.received.records.iter().skip(skipped as usize);
         for (row, number) in self.rows.iter().zip(self.first_row..) {
             let key @ (service, minute) = self.service_and_minute(row);
             let at = match latest[service] {
@@ -149,11 +151,11 @@ impl<'a> MeasuredRows<'a> {
 }
 
 impl SpanTable {
-    /// The selected usage of the rows below `rows_max`, as far as their batches had
+    /// The selected usage of some rows, as far as their batches had
     /// [received sizes](super::SpanBatch::set_received_sizes).
-    pub fn usage(&self, rows_max: u32, selection: &RollupSelection) -> Rollup {
+    pub fn usage(&self, wanted: Range<u32>, selection: &RollupSelection) -> Rollup {
         let mut usage = Rollup::default();
-        let Some(rows) = MeasuredRows::new(self, rows_max) else { return usage };
+        let Some(rows) = MeasuredRows::new(self, &wanted) else { return usage };
         let mut add = |minute, service: &ServiceIdentity, item, key, count, bytes| {
             if let Some(minute) = selection.aligned_minute(minute) {
                 let series = RollupSeries::Usage { service: service.clone(), item, key };
@@ -172,7 +174,9 @@ impl SpanTable {
                 add(minute, &rows.services[at], UsageItem::Itemized, Arc::default(), count, total);
             }
         }
-        for (row, usage) in self.received.filtered_logs.iter().filter(|(row, _)| *row < rows_max) {
+        for (row, usage) in
+            self.received.filtered_logs.iter().filter(|(row, _)| wanted.contains(row))
+        {
             let minute = to_minute(self.rows[*row as usize].period.start);
             let FilteredLogUsage { service, records, bytes } = usage;
             add(minute, service, UsageItem::FilteredLogs, Arc::default(), *records, *bytes);

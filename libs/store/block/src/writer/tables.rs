@@ -58,7 +58,7 @@ pub(super) fn write_tables(
     if options.rollup.as_ref().is_some_and(|rollup| RollupSelection::STORED.counts_usage(rollup)) {
         let logs = logs.map(|table| TablePrefix { table, rows_max: u32::MAX });
         for part in tables.iter().chain(&logs) {
-            assembler.usage.add_usage(part.table.usage(part.rows_max, &RollupSelection::STORED));
+            assembler.usage.add_usage(part.table.usage(0..part.rows_max, &RollupSelection::STORED));
         }
     }
     let mut fragments: Vec<TableFragment> = Vec::new();

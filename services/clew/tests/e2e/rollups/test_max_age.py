@@ -12,6 +12,7 @@ from ledger import Ledger, request, span
 from queued_orders import QueuedOrders
 
 QUERY = "{} | count_over_time() by (name)"
+SUMS = "clew_querier_head_sum_"
 
 
 def head_requests(nodes):
@@ -63,11 +64,14 @@ def test_head_sums_stand_in_for_heads_and_outlive_their_querier(clew, server):
     wait_until(lambda: count_from_sums(orders, root) == expected, "head sums from another querier")
 
 
-def test_updates_follow_traces_that_continue_also_across_a_flush(clew, server):
-    node = clew("querier.merge_rollups_above=1", "metastore.shards=3", "querier.incidents.enabled=false")
+def test_updates_only_count_what_has_arrived_also_across_a_flush(clew, server):
+    # A merge of summed and new flushes would need a full update.
+    node = clew("querier.merge_rollups_above=1", "metastore.shards=3", "querier.incidents.enabled=false",
+                "compactor.poll_interval=1h")
     orders = QueuedOrders(90, 4)
 
     def wait_for_sums():
+        """Returns the number of full updates so far."""
         expected = orders.rollups(server)
 
         def is_summed():
@@ -76,21 +80,23 @@ def test_updates_follow_traces_that_continue_also_across_a_flush(clew, server):
             return found == expected and node.metric("clew_querier_head_sum_misses_total") == misses
 
         wait_until(is_summed, "head sums")
+        metrics = dict(line.split() for line in node.get("/metrics").text.splitlines() if line.startswith(SUMS))
+        return float(metrics[f"{SUMS}updates_total"]) - float(metrics[f"{SUMS}increments_total"])
 
     orders.place(range(40), node, server)
     node.flush()
     orders.place(range(40, 70), node, server)
     orders.handle(range(10), node, server)
-    wait_for_sums()
+    full_updates = wait_for_sums()
     # Traces continue that are in a block, in a head, or in both. Others are sent again, or are new.
     orders.handle(range(5, 55), node, server)
     orders.place(range(65, 80), node, server)
-    wait_for_sums()
+    assert wait_for_sums() == full_updates
     orders.handle(range(55, 75), node, server)
     orders.place(range(80, 90), node, server)
     node.flush()
     orders.handle(range(70, 85), node, server)
-    wait_for_sums()
+    assert wait_for_sums() == full_updates
 
 
 def test_no_value_is_too_low_because_of_its_age(clew):

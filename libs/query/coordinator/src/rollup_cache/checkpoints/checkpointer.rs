@@ -195,18 +195,19 @@ impl<'a> RollupCheckpointer<'a> {
         let directory = &writer.store.head_sums;
         let has_head_sums =
             directory.demand(&tenant, round).is_some() || directory.latest(&tenant).is_some();
-        if let Some((_, manifest)) = &state.checkpoints.latest
-            && has_head_sums
-            && state.head_sums_since.is_none()
-        {
-            let (slots, manifest) = (Arc::clone(&self.head_sum_slots), Arc::clone(manifest));
-            let (tenant, mut sums) = (tenant.clone(), std::mem::take(&mut state.head_sums));
-            state.head_sums_since = Some(round);
-            self.updates.running.push(Box::pin(async move {
-                let _slot = slots.acquire().await;
-                sums.attempt(writer, &tenant, &manifest).await;
-                FinishedUpdate::HeadSums(tenant, sums)
-            }));
+        match state.checkpoints.latest.as_ref().filter(|_| has_head_sums) {
+            None => state.head_sums.close_cuts(),
+            Some(_) if state.head_sums_since.is_some() => {}
+            Some((_, manifest)) => {
+                let (slots, manifest) = (Arc::clone(&self.head_sum_slots), Arc::clone(manifest));
+                let (tenant, mut sums) = (tenant.clone(), std::mem::take(&mut state.head_sums));
+                state.head_sums_since = Some(round);
+                self.updates.running.push(Box::pin(async move {
+                    let _slot = slots.acquire().await;
+                    sums.attempt(writer, &tenant, &manifest).await;
+                    FinishedUpdate::HeadSums(tenant, sums)
+                }));
+            }
         }
         if state.checkpoint_since.is_some() {
             return;
@@ -292,7 +293,7 @@ impl<'a> RollupCheckpointer<'a> {
         let to_erase = store.to_erase.lock().clone();
         let is_usable = |key: String| listing.contains_key(&key) && !to_erase.contains(&key);
         for (tenant, sums) in self.tenants.keys().zip(published) {
-            // Idle heads would never be summed again.
+            // Increments would build on a lost run for ever.
             let mut runs = sums.iter().flat_map(|(sums, _)| &sums.runs);
             if !runs.all(|run| is_usable(run_key(tenant, run))) {
                 store.head_sums.publish(tenant, None);

@@ -1,23 +1,24 @@
-//! Updates the [head sums](super::head_sums) of a tenant: it sums all that the latest checkpoint lacks.
+//! Updates the [head sums](super::head_sums) of a tenant.
+//!
+//! A *full* update sums all that the latest checkpoint lacks. An *incremental* one adds a run for the
+//! traces that have changed since the previous update.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use clew_model::{TenantId, TimeRange, inject_bug};
+use clew_model::{TenantId, inject_bug};
 use clew_proto::query::v1::{Cut, HeadSums, RollupCheckpoint};
 use clew_rollup::{FamilySet, Minute};
 use clew_runtime::ServiceError;
 
 use super::head_sums::has_families;
-use super::runs::{RunHistory, RunInput, RunSpec, RunWriter};
+use super::head_sums_runs::{HeadSumsRuns, SummedSnapshot};
 use crate::fanout::scope::QueryScope;
 use crate::partial::missing::MissingSources;
-use crate::request::encode_range;
+use crate::rollup_cache::RollupCacheWriter;
 use crate::rollup_cache::encode::require_complete;
 use crate::rollup_cache::merged::period::time_range;
-use crate::rollup_cache::plan::HEAD_SUMS_LEVEL;
 use crate::rollup_cache::store::merge_error;
-use crate::rollup_cache::{RollupCacheWriter, RollupReader};
 use crate::snapshot::selection::ShardSelection;
 use crate::snapshot::tenant::TenantSnapshot;
 
@@ -31,15 +32,24 @@ const PAUSE_FACTOR: u32 = 2;
 /// A single failure is usual when a shard changes its leader. So many in a row are logged.
 const LOGGED_FAILURES: u32 = 3;
 
+/// An update is incremental if the heads have at least this many times the entries that are new. With fewer, a
+/// full one is as cheap, because it uses the rollups of settled traces.
+const HEAD_ENTRIES_PER_NEW_ENTRY: u64 = 3;
+
+/// So few new entries always make an increment, also just after a flush.
+const FEW_ENTRIES: u64 = 32;
+
 /// Keeps the head sums of one tenant up to date.
 #[derive(Default)]
 pub(super) struct HeadSumsWriter {
-    /// What the latest sums were made from.
-    inputs: Option<(Vec<Cut>, Arc<RollupCheckpoint>)>,
-    /// The size of the last run, and how long its update took.
-    bytes: u64,
-    duration: Duration,
-    history: RunHistory,
+    /// The cuts of the latest sums.
+    cuts: Vec<Cut>,
+    /// Present if the next update is to be incremental.
+    summed: Option<SummedSnapshot>,
+    runs: HeadSumsRuns,
+    /// How long the last update of each kind took.
+    full_duration: Duration,
+    incremental_duration: Duration,
     paused_until: Duration,
     failures: u32,
 }
@@ -54,12 +64,18 @@ impl HeadSumsWriter {
     ) {
         let Err(error) = Box::pin(self.update(writer, tenant, manifest)).await else { return };
         writer.context.metrics.sum_failures.with_label_values(&["head_sums"]).inc();
+        self.close_cuts();
         self.failures = self.failures.saturating_add(1);
         if self.failures >= LOGGED_FAILURES
             && (self.failures - LOGGED_FAILURES + 1).is_power_of_two()
         {
             tracing::warn!(%tenant, problem = %error, "cannot sum the heads, so requests with max_age read them");
         }
+    }
+
+    /// Lets ingesters drop what they have flushed since the last update. The next one is then a full one.
+    pub(super) fn close_cuts(&mut self) {
+        self.summed = None;
     }
 
     async fn update(
@@ -76,67 +92,110 @@ impl HeadSumsWriter {
             return Ok(());
         };
         let latest = directory.latest(tenant).filter(|(sums, _)| has_families(sums, families));
-        let next_end = began + self.duration + UPDATE_MARGIN;
-        if latest.as_ref().is_some_and(|(_, at)| next_end < *at + max_age) {
+        let expected = match self.summed {
+            Some(_) => self.incremental_duration,
+            None => self.full_duration,
+        };
+        if latest.as_ref().is_some_and(|(_, at)| began + expected + UPDATE_MARGIN < *at + max_age) {
             return Ok(());
         }
         let snapshot = context.snapshots.take(tenant, ShardSelection::All).await?;
         let missing = &snapshot.missing;
         inject_bug!("bug::head_sums_without_shard", let missing = &MissingSources::default());
         require_complete(Ok(()), missing)?;
-        let inputs = Some((snapshot.cuts.clone(), Arc::clone(manifest)));
-        let sums = match latest.filter(|_| inputs == self.inputs) {
-            Some((sums, _)) => sums,
-            None if began < self.paused_until => return Ok(()),
-            None => {
-                let sums = Box::pin(self.sum(writer, &snapshot, manifest, families)).await;
-                let ended = context.clock.monotonic();
-                self.duration = ended.saturating_sub(began);
-                if sums.is_err() || self.duration > max_age {
-                    self.paused_until = ended + self.duration * PAUSE_FACTOR;
-                }
-                Arc::new(sums.inspect(|_| context.metrics.head_sum_updates.inc())?)
-            }
-        };
-        directory.publish(tenant, Some((sums, began)));
-        (self.inputs, self.failures) = (inputs, 0);
+        let latest = latest.map(|(sums, _)| sums);
+        if let Some(sums) = latest.clone().filter(|_| self.runs.is_based_on(manifest))
+            && snapshot.cuts == self.cuts
+        {
+            directory.publish(tenant, Some((sums, began)));
+            self.failures = 0;
+            return Ok(());
+        }
+        if began < self.paused_until {
+            return Ok(());
+        }
+        let sums = Box::pin(self.sum(writer, snapshot, manifest, latest, families, began)).await;
+        let ended = context.clock.monotonic();
+        let duration = ended.saturating_sub(began);
+        if sums.is_err() || duration > max_age && self.summed.is_none() {
+            self.paused_until = ended + duration * PAUSE_FACTOR;
+        }
+        directory.publish(tenant, Some((Arc::new(sums?), began)));
+        self.failures = 0;
+        context.metrics.head_sum_updates.inc();
         Ok(())
     }
 
-    /// The runs of the checkpoint, and one for all other sources of the snapshot.
+    /// Brings the sums up to `snapshot`, incrementally if that is possible and cheaper.
     async fn sum(
         &mut self,
         writer: &RollupCacheWriter<'_>,
-        snapshot: &TenantSnapshot,
+        snapshot: TenantSnapshot,
         manifest: &Arc<RollupCheckpoint>,
+        latest: Option<Arc<HeadSums>>,
         families: FamilySet,
+        began: Duration,
     ) -> Result<HeadSums, ServiceError> {
-        let (context, mut missing) = (writer.context, MissingSources::default());
+        let context = writer.context;
         let range = time_range(&(manifest.from_minute..Minute::MAX));
-        let scope = QueryScope::new(context, snapshot, range, false);
+        let scope = QueryScope::new(context, &snapshot, range, false);
         let matched =
             scope.match_checkpoint(Arc::clone(manifest), &context.rollup_options()).await?;
         let matched = matched.ok_or_else(|| merge_error("the checkpoint is out of date"))?;
-        let heads = snapshot.with_sources(Vec::new(), |_| true);
-        let read = async {
-            let of_spans = scope.with_snapshot(&heads).copy_period(&mut missing).await?;
-            let of_logs = scope.with_snapshot(&heads.logs()).copy_period(&mut missing).await?;
-            let head_period = of_spans.into_iter().chain(of_logs).reduce(TimeRange::covering);
-            Ok((head_period, scope.continued_strays(&matched, &mut missing).await?))
+        let prefers_increments = has_few_new_entries(&self.cuts, &snapshot.cuts);
+        let mut sums = None;
+        if let Some((summed, latest)) = self.summed.take().zip(latest)
+            && prefers_increments
+            && latest.from_minute <= matched.from
+        {
+            match Box::pin(self.runs.add_increment(writer, scope, &summed, &latest)).await {
+                Ok(added) => sums = added,
+                Err(error) => tracing::debug!(problem = %error, "cannot add to the head sums"),
+            }
+        }
+        let elapsed = || context.clock.monotonic().saturating_sub(began);
+        let sums = match sums {
+            Some(sums) => {
+                self.incremental_duration = elapsed();
+                context.metrics.head_sum_increments.inc();
+                sums
+            }
+            None => {
+                let sums = Box::pin(self.runs.sum_all(writer, scope, &matched, families)).await;
+                self.full_duration = elapsed();
+                sums?
+            }
         };
-        let (head_period, strays) = require_complete(read.await, &missing)?;
-        let reader = RollupReader::new(writer.store, scope.with_snapshot(&matched.sources));
-        let (input, minutes) = (RunInput::Sources(&strays), matched.from..Minute::MAX);
-        let spec = RunSpec { input, minutes, families, level: HEAD_SUMS_LEVEL, bytes: self.bytes };
-        let runs = RunWriter { reader, rng: writer.rng }.write(spec, &self.history).await?;
-        self.bytes = runs.iter().map(|run| run.added_bytes + run.retracted_bytes).sum();
-        Ok(HeadSums {
-            fingerprint: manifest.fingerprint,
-            revision: manifest.revision,
-            families: families.bits(),
-            from_minute: matched.from,
-            runs: [manifest.runs.as_slice(), &runs].concat(),
-            head_period: head_period.map(encode_range),
-        })
+        self.cuts.clone_from(&snapshot.cuts);
+        self.runs.set_checkpoint(Arc::clone(manifest));
+        if prefers_increments && self.runs.has_room_for_increments() {
+            self.summed = Some(SummedSnapshot::new(context, snapshot, matched));
+        }
+        Ok(sums)
+    }
+}
+
+/// Whether most entries of the `later` cuts were in the `earlier` ones, or there were no cuts yet.
+fn has_few_new_entries(earlier: &[Cut], later: &[Cut]) -> bool {
+    let new = earlier.iter().zip(later).map(|(from, to)| to.upto.saturating_sub(from.upto));
+    let in_heads = later.iter().map(|cut| cut.upto.saturating_sub(cut.watermark));
+    new.sum::<u64>() <= FEW_ENTRIES.max(in_heads.sum::<u64>() / HEAD_ENTRIES_PER_NEW_ENTRY)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn young_heads_are_summed_as_a_whole() {
+        let cuts = |shards: [(u64, u64); 2]| {
+            shards.map(|(watermark, upto)| Cut { watermark, upto, ..Cut::default() })
+        };
+        let earlier = cuts([(0, 1_000), (0, 1_000)]);
+        assert!(has_few_new_entries(&[], &earlier));
+        assert!(has_few_new_entries(&earlier, &cuts([(0, 1_100), (0, 1_100)])));
+        assert!(has_few_new_entries(&earlier, &cuts([(1_050, 1_100), (0, 1_100)])));
+        assert!(!has_few_new_entries(&earlier, &cuts([(1_050, 1_100), (900, 1_100)])));
+        assert!(has_few_new_entries(&earlier, &cuts([(1_010, 1_010), (1_010, 1_010)])));
     }
 }

@@ -200,7 +200,7 @@ impl RunWriter<'_> {
             RunInput::Sources(_) => snapshot.select_blocks(plan.range(), |_| true),
             RunInput::Runs(_) => Vec::new(),
         };
-        blocks.retain(|block| !block.is_summed);
+        blocks.retain(|block| !block.is_summed && !snapshot.is_increment());
         let spec = SumSpec { tenant: &snapshot.tenant, plan, steps, blocks: &blocks };
         let sum = context.encode_sum(spec, &mut passes, &|plan| Box::pin(read(plan))).await?;
         context.metrics.run_partitions.inc();

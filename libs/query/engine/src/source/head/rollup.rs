@@ -98,6 +98,13 @@ impl TableSource {
         TableSource { settled: Some(SettledTraces { sums, rows: settled, cpu }), ..self }
     }
 
+    /// Makes rollups only count the traces that have changed since the `summed` rows, and retract what
+    /// these traces were then.
+    #[must_use]
+    pub fn with_summed_rows(self, summed: TableRows) -> TableSource {
+        TableSource { summed: Some(summed), ..self }
+    }
+
     /// The rollup of all traces, for a flush. `None` if queries have counted none with these options.
     ///
     /// # Errors
@@ -126,9 +133,12 @@ impl TableSource {
     pub(super) async fn count_traces(&self, plan: &RollupPlan) -> Result<IndexRollup, QueryError> {
         let (source, plan) = (self.clone(), plan.clone());
         let has_sums = plan.selection().families.iter().any(|of| FamilySet::OF_TRACES.contains(of));
-        let counted = match self.settled.clone().filter(|_| has_sums) {
-            None => self.tasks.compute(move || roll_up(&source, &plan)).await?,
-            Some(SettledTraces { sums, rows: settled, cpu }) => {
+        let counted = match (self.summed, self.settled.clone().filter(|_| has_sums)) {
+            (Some(summed), _) => {
+                self.tasks.compute(move || source.count_changes(summed, &plan)).await?
+            }
+            (None, None) => self.tasks.compute(move || roll_up(&source, &plan)).await?,
+            (None, Some(SettledTraces { sums, rows: settled, cpu })) => {
                 let mut counted = Arc::clone(&sums.counted).lock_owned().await;
                 let count = move || {
                     if counted.traces.is_empty() {
@@ -152,6 +162,17 @@ impl TableSource {
             }
         };
         counted.map_err(QueryError::block(&self.info.name))
+    }
+
+    fn count_changes(
+        &self,
+        summed: TableRows,
+        plan: &RollupPlan,
+    ) -> Result<IndexRollup, BlockError> {
+        let changed = self.traces_between(summed, self.rows());
+        let retracted = self.count_at(summed, plan, &changed)?;
+        inject_bug!("bug::changes_without_retractions", let retracted = Rollup::default());
+        Ok(IndexRollup { retracted, ..roll_up_traces(self, plan, changed.iter())? })
     }
 
     fn rows(&self) -> TableRows {

@@ -53,7 +53,7 @@ fn attributes_are_exact_in_a_small_table_and_close_in_a_large_one() {
             });
         }
         assert_eq!(sent.len(), 6);
-        let mut usage = table.usage(u32::MAX, &RollupSelection::STORED);
+        let mut usage = table.usage(0..u32::MAX, &RollupSelection::STORED);
         for (key, sent) in sent {
             let found = bytes(&mut usage, UsageItem::Attribute(AttributeOwner::Span), key);
             assert!(found.abs_diff(sent) <= sent * percent / 100, "{key}: {found} of {sent}");
@@ -66,7 +66,7 @@ fn only_measured_rows_below_the_limit_count() {
     let mut table = SpanTable::new(1);
     (0..3).for_each(|number| push(&mut table, &[span(number)], number > 0));
     let around = [1, 2, 3].map(|rows_max| {
-        bytes(&mut table.usage(rows_max, &RollupSelection::STORED), UsageItem::SpanEnvelopes, "")
+        bytes(&mut table.usage(0..rows_max, &RollupSelection::STORED), UsageItem::SpanEnvelopes, "")
     });
     assert_eq!(around, [0, 1_003, 2_006]);
 }
