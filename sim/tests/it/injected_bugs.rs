@@ -36,9 +36,10 @@ fn cheapest_options(name: &str) -> &'static str {
         | "probe_without_head"
         | "merge_without_probe" => "--layout single --seconds 5 --from 2",
         "incomplete_retraction" => "--layout single --seconds 5 --from 6",
-        "no_lease" | "former_home_unmarked" | "head_sums_without_shard" => {
-            "--layout separate --seconds 5 --from 2"
-        }
+        "no_lease"
+        | "former_home_unmarked"
+        | "head_sums_without_shard"
+        | "head_sums_of_any_age" => "--layout separate --seconds 5 --from 2",
         "members_of_now" | "no_compare_and_set" => "--layout separate --from 2",
         // These need no faults, and are checked at the end.
         "merged_rollup_without_heads" => "--layout single --seconds 20",

@@ -34,7 +34,7 @@ fn with_all_details(plan: &RollupPlan) -> RollupPlan {
 }
 
 impl SplitTraceCounter<'_> {
-    /// Adds the split traces of `partial` that are in a single shard. It still lists the others.
+    /// Counts the split traces that lie within one shard, and removes them from `partial.split`.
     pub(super) async fn add_cached_joins(
         self,
         mut partial: PartialRollup,
@@ -116,7 +116,7 @@ impl SplitTraceCounter<'_> {
         Ok(Some(context.compute(select).await?))
     }
 
-    /// Brings the cached join of one shard to `cut`, and also returns what that took.
+    /// Updates the cached join of one shard to `cut`. Returns it, and how much was read for it.
     async fn update(
         self,
         key: JoinKey,

@@ -73,7 +73,7 @@ impl ShardClients {
         Err(ShardSnapshotError::TooOld)
     }
 
-    /// The same cut from an earlier watermark. `None` unless the leader still has the flushed entries.
+    /// Extends a cut back to an earlier watermark. `None` if the leader has dropped those entries.
     pub(crate) async fn cut_from(
         &self,
         tenant: &TenantId,

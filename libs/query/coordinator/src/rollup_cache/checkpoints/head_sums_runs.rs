@@ -20,7 +20,7 @@ use crate::rollup_cache::plan::HEAD_SUMS_LEVEL;
 use crate::rollup_cache::{RollupCacheWriter, RollupReader};
 use crate::snapshot::tenant::TenantSnapshot;
 
-/// The number of increments that are merged into one run.
+/// Once there are this many increments, they are merged into one run.
 const INCREMENTS_MAX: usize = 8;
 
 /// A full update replaces the increments once they are this many times as large as the last full run. That
@@ -109,8 +109,8 @@ impl HeadSumsRuns {
         })
     }
 
-    /// Adds what has arrived between `summed` and the scope to the `latest` sums. `None` if that is
-    /// not all that has changed, or if the heads no longer have it.
+    /// Extends the `latest` sums by the entries that have arrived since `summed`. Returns `None` if a
+    /// full update is needed: older data has changed too, or the heads have dropped those entries.
     pub(super) async fn add_increment(
         &mut self,
         writer: &RollupCacheWriter<'_>,

@@ -47,7 +47,7 @@ pub(super) struct HeadSumsWriter {
     /// Present if the next update is to be incremental.
     summed: Option<SummedSnapshot>,
     runs: HeadSumsRuns,
-    /// How long the last update of each kind took.
+    /// How long the last full update and the last incremental one took.
     full_duration: Duration,
     incremental_duration: Duration,
     paused_until: Duration,
@@ -175,7 +175,7 @@ impl HeadSumsWriter {
     }
 }
 
-/// Whether most entries of the `later` cuts were in the `earlier` ones, or there were no cuts yet.
+/// Whether so few entries have arrived since the `earlier` cuts that an increment is cheaper.
 fn has_few_new_entries(earlier: &[Cut], later: &[Cut]) -> bool {
     let new = earlier.iter().zip(later).map(|(from, to)| to.upto.saturating_sub(from.upto));
     let in_heads = later.iter().map(|cut| cut.upto.saturating_sub(cut.watermark));
