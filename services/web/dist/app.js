@@ -1,1 +1,1 @@
-import{re as a}from"./chunk-Q27UFENE.js";a();
+import{se as a}from"./chunk-HRZZFKI6.js";a();

@@ -11,6 +11,7 @@ import './style/shell.css';
 import './style/diagnose.css';
 import './style/documents.css';
 import './style/errors.css';
+import './style/form.css';
 import './style/home.css';
 import './style/import.css';
 import './style/incidents.css';

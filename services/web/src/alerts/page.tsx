@@ -1,6 +1,8 @@
 // All alert rules, or one of them with its alerts.
 import { json } from '../api.ts';
-import { loadDocument } from '../documents/documents.ts';
+import { documentHref, loadDocument } from '../documents/documents.ts';
+import { MissingDocument } from '../documents/missing.tsx';
+import { DocumentTable } from '../documents/table.tsx';
 import { Versions } from '../documents/versions.tsx';
 import { refreshInBackground } from '../freshness.ts';
 import type {
@@ -8,16 +10,16 @@ import type {
   AlertRuleReport,
   AlertRuleState,
   AlertRulesResponse,
+  RuleAlert,
 } from '../generated/api.ts';
 import { useLoad, useRefresh } from '../load.ts';
 import { change, href, place } from '../route.ts';
 import { Badge, Button, Card, PageHeader, Skeleton, type Tone } from '../shell/components.tsx';
 import { Empty, Failure } from '../shell/notices.tsx';
-import { Table } from '../shell/table.tsx';
 import { useToggle } from '../toggle.ts';
 import { Since } from '../when.tsx';
 import { RuleForm } from './form.tsx';
-import { describeLabels, ruleHref } from './rules.ts';
+import { describeLabels } from './rules.ts';
 
 const REFRESH_EVERY = 60_000;
 const TONES: Record<AlertRuleState, Tone> = {
@@ -42,18 +44,20 @@ function Rules({ name }: { name: string | undefined }) {
   if (!name) return <RuleList rules={value?.rules} error={error} />;
   if (error) return <Failure error={error} />;
   if (!value) return <Skeleton height={240} />;
-  if (value.rules[0]) return <RuleDetails rule={value.rules[0]} />;
-  return (
-    <Empty title={`There is no alert rule “${name}”`}>
-      <p>
-        It may have been deleted, or belong to another tenant. See <a href={href('alerts')}>all rules</a>.
-      </p>
-    </Empty>
+  return value.rules[0] ? (
+    <RuleDetails rule={value.rules[0]} />
+  ) : (
+    <MissingDocument kind="alert_rule" name={name} />
   );
 }
 
 function RuleList({ rules, error }: { rules: AlertRuleReport[] | undefined; error: Error | undefined }) {
   const draft = place.value.query.get('new');
+  const row = ({ name, state, definition }: AlertRuleReport) => ({
+    Rule: <a href={documentHref('alert_rule', name)}>{name}</a>,
+    State: <StateBadge state={state} />,
+    Query: <code>{definition.query}</code>,
+  });
   return (
     <div class="page">
       <PageHeader title="Alert rules" subtitle="Your team’s own conditions, checked every minute">
@@ -74,26 +78,24 @@ function RuleList({ rules, error }: { rules: AlertRuleReport[] | undefined; erro
       )}
       {rules && rules.length > 0 && (
         <Card flush>
-          <Table class="document-table" columns={['Rule', 'State', 'Query']}>
-            {rules.map(({ name, state, definition }) => (
-              <tr key={name}>
-                <td>
-                  <a href={ruleHref(name)}>{name}</a>
-                </td>
-                <td>
-                  <StateBadge state={state} />
-                </td>
-                <td>
-                  <code>{definition.query}</code>
-                </td>
-              </tr>
-            ))}
-          </Table>
+          <DocumentTable rows={rules.map(row)} />
         </Card>
       )}
     </div>
   );
 }
+
+const alertRow = ({ labels, value, firing, since, traces }: RuleAlert) => ({
+  State: <StateBadge state={firing ? 'firing' : 'pending'} />,
+  Series: describeLabels(labels),
+  Value: value?.toLocaleString('en-US', { maximumSignificantDigits: 6 }) ?? 'no data',
+  Since: <Since time={since} />,
+  'Example traces': traces.map(id => (
+    <a key={id} href={href(`trace/${id}`)}>
+      {id.slice(0, 8)}{' '}
+    </a>
+  )),
+});
 
 function RuleDetails({ rule: { name, state, definition, problem, alerts } }: { rule: AlertRuleReport }) {
   const [isEditing, toggle] = useToggle();
@@ -120,28 +122,7 @@ function RuleDetails({ rule: { name, state, definition, problem, alerts } }: { r
             <code>{query}</code>
           </a>
         </p>
-        {alerts.length > 0 && (
-          <Table class="document-table" columns={['Series', 'Value', 'Since', 'Example traces']}>
-            {alerts.map(({ labels, value, firing, since, traces }) => (
-              <tr key={describeLabels(labels)}>
-                <td>
-                  <StateBadge state={firing ? 'firing' : 'pending'} /> {describeLabels(labels)}
-                </td>
-                <td>{value?.toLocaleString('en-US', { maximumSignificantDigits: 6 }) ?? 'no data'}</td>
-                <td>
-                  <Since time={since} />
-                </td>
-                <td>
-                  {traces.map(id => (
-                    <a key={id} href={href(`trace/${id}`)}>
-                      {id.slice(0, 8)}{' '}
-                    </a>
-                  ))}
-                </td>
-              </tr>
-            ))}
-          </Table>
-        )}
+        <DocumentTable rows={alerts.map(alertRow)} />
       </Card>
       <Versions kind="alert_rule" name={name} />
     </div>

@@ -1,9 +1,6 @@
-// The texts and addresses of alert rules.
-import { href } from '../route.ts';
+// The texts and queries of alert rules.
 import { metricsCalls } from '../traceql/metrics.ts';
 import { nestedTokens, pipe, splitHints } from '../traceql/syntax.ts';
-
-export const ruleHref = (name: string) => href(`alerts/${encodeURIComponent(name)}`);
 
 export const describeLabels = (labels: Record<string, string>) =>
   Object.entries(labels)

@@ -1,14 +1,15 @@
 // One board. Its panels share the range and the scope.
 import { once, useAction } from '../action.ts';
-import { loadDocument, type StoredDocument, saveDocument } from '../documents/documents.ts';
+import { deleteDocument, loadDocument, type StoredDocument, saveDocument } from '../documents/documents.ts';
 import { KeepButtons } from '../documents/keep.tsx';
+import { MissingDocument } from '../documents/missing.tsx';
 import { Versions } from '../documents/versions.tsx';
 import { refreshInBackground } from '../freshness.ts';
 import type { Board, BoardPanel } from '../generated/api.ts';
 import { useLoad, useRange, useRefresh } from '../load.ts';
 import { href, written } from '../route.ts';
 import { Button, Card, PageHeader, Skeleton } from '../shell/components.tsx';
-import { Alert, Empty, Failure } from '../shell/notices.tsx';
+import { Alert, Failure } from '../shell/notices.tsx';
 import { useToggle } from '../toggle.ts';
 import { PanelResult } from './panel.tsx';
 
@@ -19,14 +20,7 @@ export function NamedBoard({ name }: { name: string }) {
   useRefresh(written.value.to === 'now' ? REFRESH_EVERY : undefined, refreshInBackground);
   if (error) return <Failure error={error} />;
   if (stored === undefined) return <Skeleton height={240} />;
-  if (stored) return <BoardView stored={stored} />;
-  return (
-    <Empty title={`There is no board “${name}”`}>
-      <p>
-        It may have been deleted, or belong to another tenant. See <a href={href('boards')}>all boards</a>.
-      </p>
-    </Empty>
-  );
+  return stored ? <BoardView stored={stored} /> : <MissingDocument kind="board" name={name} />;
 }
 
 function BoardView({ stored: { name, content: board, etag } }: { stored: StoredDocument<Board> }) {
@@ -36,12 +30,6 @@ function BoardView({ stored: { name, content: board, etag } }: { stored: StoredD
   const { panels } = board;
   const save = (changed: Partial<Board>) =>
     run(() => saveDocument('board', name, { ...board, ...changed }, etag));
-  const remove = () =>
-    confirm(`Delete the board “${name}” with its earlier versions?`) &&
-    run(async () => {
-      await saveDocument('board', name, undefined, etag);
-      location.hash = href('boards');
-    });
   const since = written.value.to === 'now' ? /^now-(\d+[mhdw])$/.exec(written.value.from)?.[1] : undefined;
   const button = (label: string, act: () => unknown, isPossible = true) => (
     <Button class="small" disabled={isBusy || !isPossible} onClick={once(act)}>
@@ -71,7 +59,7 @@ function BoardView({ stored: { name, content: board, etag } }: { stored: StoredD
     <div class="page">
       <PageHeader title={name} subtitle={board.description}>
         {isEditing && since && button('Open with this range', () => save({ since }), since !== board.since)}
-        {isEditing && button('Delete the board', remove)}
+        {isEditing && button('Delete the board', () => run(() => deleteDocument('board', name, etag)))}
         <Button onClick={toggle}>{isEditing ? 'Done' : 'Edit'}</Button>
       </PageHeader>
       <Alert class="notice bad" text={problem} />

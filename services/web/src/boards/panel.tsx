@@ -2,6 +2,7 @@
 import { useMemo } from 'preact/hooks';
 import { newestTraces } from '../api.ts';
 import { Chart } from '../chart/chart.tsx';
+import { DocumentTable } from '../documents/table.tsx';
 import { useLoad } from '../load.ts';
 import { href, setRange } from '../route.ts';
 import { scopeQuery } from '../scope.ts';
@@ -11,7 +12,6 @@ import { loadMetrics, VALUE } from '../search/series.ts';
 import { dark } from '../settings.ts';
 import { ServiceName, Skeleton } from '../shell/components.tsx';
 import { Failure, Lacking } from '../shell/notices.tsx';
-import { Table } from '../shell/table.tsx';
 import { countComplete, duration, fixedRange, type Span } from '../time.ts';
 import { metricsCalls } from '../traceql/metrics.ts';
 import { When } from '../when.tsx';
@@ -73,28 +73,21 @@ function TracesPanel({ query, range }: Props) {
   );
   if (error) return <Failure error={error} />;
   if (!value) return <Skeleton height={HEIGHT} />;
+  const rows = value.traces.map(
+    ({ traceID, rootServiceName = '', rootTraceName, durationMs = 0, ...trace }) => ({
+      Start: <When at={Number(trace.startTimeUnixNano) / 1e6} />,
+      Trace: (
+        <a href={href(`trace/${traceID.padStart(32, '0')}`)}>
+          <ServiceName name={rootServiceName} plain /> {rootTraceName || 'root span not received'}
+        </a>
+      ),
+      Duration: durationMs === 0 ? '<1 ms' : duration(durationMs * 1e6),
+    }),
+  );
   return (
     <>
       <Lacking of={value} />
-      {value.traces.length === 0 ? (
-        NOTHING
-      ) : (
-        <Table class="document-table" columns={['Start', 'Trace', ['Duration', 'number']]}>
-          {value.traces.map(({ traceID, rootServiceName = '', rootTraceName, durationMs = 0, ...trace }) => (
-            <tr key={traceID}>
-              <td>
-                <When at={Number(trace.startTimeUnixNano) / 1e6} />
-              </td>
-              <td>
-                <a href={href(`trace/${traceID.padStart(32, '0')}`)}>
-                  <ServiceName name={rootServiceName} plain /> {rootTraceName || 'root span not received'}
-                </a>
-              </td>
-              <td class="number">{durationMs === 0 ? '<1 ms' : duration(durationMs * 1e6)}</td>
-            </tr>
-          ))}
-        </Table>
-      )}
+      {rows.length === 0 ? NOTHING : <DocumentTable rows={rows} />}
     </>
   );
 }

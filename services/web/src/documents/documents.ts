@@ -1,38 +1,35 @@
-// Reads and writes documents: SLOs, alert rules, boards and markers.
+// Reads and writes documents: SLOs, alert rules, boards, markers and failure rules.
 import { hasStatus, json, type Parameters, request } from '../api.ts';
 import type { DocumentKind, DocumentReport, DocumentsResponse } from '../generated/api.ts';
-import { refreshed } from '../route.ts';
+import { href, type Query, refreshed } from '../route.ts';
 
-const PATHS: Record<DocumentKind, string> = {
-  slo: 'slos',
-  alert_rule: 'alert-rules',
-  board: 'boards',
-  marker: 'markers',
-  failure_rule: 'failure-rules',
+/** The word for each kind, its route in the API, and the page that lists it. */
+export const KINDS: Record<DocumentKind, { noun: string; path: string; page: string }> = {
+  slo: { noun: 'SLO', path: 'slos', page: 'slos' },
+  alert_rule: { noun: 'alert rule', path: 'alert-rules', page: 'alerts' },
+  board: { noun: 'board', path: 'boards', page: 'boards' },
+  marker: { noun: 'marker', path: 'markers', page: 'boards' },
+  failure_rule: { noun: 'failure rule', path: 'failure-rules', page: 'failure-rules' },
 };
 
-export async function loadDocuments(
+export const documentHref = (kind: DocumentKind, name: string, query?: Query) =>
+  href(`${KINDS[kind].page}/${encodeURIComponent(name)}`, query);
+
+/** With the content and the `etag` of its current version. */
+export type StoredDocument<T> = DocumentReport & { content: T; etag: string };
+
+export async function loadDocuments<T>(
   kind: DocumentKind,
   signal?: AbortSignal,
   parameters: Parameters = {},
-): Promise<DocumentReport[]> {
-  return (await json<DocumentsResponse>('api/documents', { kind, ...parameters }, { signal })).documents;
-}
-
-export interface StoredDocument<T> extends DocumentReport {
-  content: T;
-  etag: string;
+) {
+  const found = await json<DocumentsResponse>('api/documents', { kind, ...parameters }, { signal });
+  return found.documents.map(each => ({ ...each, ...each.versions[0] }) as StoredDocument<T>);
 }
 
 /** A document with its earlier versions, or `null` if there is none. */
-export async function loadDocument<T>(
-  kind: DocumentKind,
-  name: string,
-  signal?: AbortSignal,
-): Promise<StoredDocument<T> | null> {
-  const [found] = await loadDocuments(kind, signal, { name });
-  const current = found?.versions[0];
-  return found && current ? { ...found, content: current.content as T, etag: current.etag } : null;
+export async function loadDocument<T>(kind: DocumentKind, name: string, signal?: AbortSignal) {
+  return (await loadDocuments<T>(kind, signal, { name }))[0] ?? null;
 }
 
 /**
@@ -47,20 +44,21 @@ export async function saveDocument(
 ): Promise<void> {
   const options = content ? { method: 'PUT', body: JSON.stringify(content) } : { method: 'DELETE' };
   try {
-    await request(`api/${PATHS[kind]}/${encodeURIComponent(name)}`, {}, { ...options, replaces });
+    await request(`api/${KINDS[kind].path}/${encodeURIComponent(name)}`, {}, { ...options, replaces });
   } catch (error) {
     if (!hasStatus(error, 412)) throw error;
     throw new Error(
       replaces
-        ? `Someone else has changed or deleted “${name}” meanwhile, so nothing was saved. Refresh to see it.`
+        ? `Someone else has changed or deleted this ${KINDS[kind].noun}, so nothing was saved. Reload the page to see it.`
         : `The name “${name}” is taken.`,
     );
   }
   refreshed.value++;
 }
 
-/** The fields of a form that have a text. */
-export function filledFields(form: HTMLFormElement): Record<string, string> {
-  const fields = [...new FormData(form)].map(([name, value]) => [name, String(value).trim()]);
-  return Object.fromEntries(fields.filter(([, value]) => value));
+/** Asks the viewer first, and then shows the remaining documents. */
+export async function deleteDocument(kind: DocumentKind, name: string, etag: string): Promise<void> {
+  if (!confirm(`Delete the ${KINDS[kind].noun} “${name}” with its earlier versions?`)) return;
+  await saveDocument(kind, name, undefined, etag);
+  location.hash = href(KINDS[kind].page);
 }

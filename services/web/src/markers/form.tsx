@@ -1,8 +1,6 @@
 // Adds a marker, or a note to an incident.
-import { useAction } from '../action.ts';
-import { filledFields, saveDocument } from '../documents/documents.ts';
-import { optionsOf } from '../shell/components.tsx';
-import { Alert } from '../shell/notices.tsx';
+import { saveDocument } from '../documents/documents.ts';
+import { Form, useFields } from '../shell/form.tsx';
 import { Popover } from '../shell/popover.tsx';
 
 /** `crypto.randomUUID` is missing on pages without TLS. */
@@ -19,39 +17,17 @@ export function AddMarker({ incident }: { incident?: string }) {
 }
 
 function MarkerForm({ incident, onAdded }: { incident: string | undefined; onAdded: () => void }) {
-  const { run, isBusy, problem } = useAction();
+  const { texts, inputs } = useFields('marker', incident ? { incident } : { type: 'deploy' });
   return (
-    <form
-      onSubmit={event => {
-        event.preventDefault();
-        const marker = { ...filledFields(event.currentTarget), incident };
-        run(() => saveDocument('marker', randomName(), marker, null).then(onAdded));
-      }}
-    >
-      <label>
-        What happened
-        <input type="text" name="text" required />
-      </label>
-      {!incident && (
-        <>
-          <label>
-            Type
-            <select name="type">{optionsOf(['deploy', 'flag', 'note'])}</select>
-          </label>
-          <label>
-            Service
-            <input type="text" name="service" placeholder="All" />
-          </label>
-        </>
-      )}
-      <label>
-        When, if not now
-        <input type="text" name="time" placeholder="Such as now-5m" />
-      </label>
-      <Alert class="bad" text={problem} inline />
-      <button type="submit" class="primary" disabled={isBusy}>
-        Add
-      </button>
-    </form>
+    <Form submit="Add" onSubmit={() => saveDocument('marker', randomName(), texts, null).then(onAdded)}>
+      {inputs({
+        text: { label: 'What happened', required: true },
+        ...(!incident && {
+          type: { label: 'Type', options: { deploy: 'deploy', flag: 'flag', note: 'note' } },
+          service: { label: 'Service', hint: 'Empty for all' },
+        }),
+        time: { label: 'When, if not now', hint: 'Such as now-5m' },
+      })}
+    </Form>
   );
 }

@@ -1,7 +1,8 @@
 // All SLOs, or one of them.
+import { MissingDocument } from '../documents/missing.tsx';
 import type { SlosResponse } from '../generated/api.ts';
 import { useLoad } from '../load.ts';
-import { href, place } from '../route.ts';
+import { place } from '../route.ts';
 import { Button, PageHeader, Skeleton } from '../shell/components.tsx';
 import { Empty, Failure, Lacking } from '../shell/notices.tsx';
 import { useToggle } from '../toggle.ts';
@@ -25,13 +26,7 @@ export function SlosPage() {
     if (found && !name) return <SloList found={found} />;
     if (slo) return <SloDetails key={`${slo.service}/${name}`} slo={slo} />;
     if (loading) return <Skeleton height={240} />;
-    return (
-      <Empty title={`There is no SLO “${name}”`}>
-        <p>
-          It may have been deleted, or belong to another tenant. See <a href={href('slos')}>all SLOs</a>.
-        </p>
-      </Empty>
-    );
+    return <MissingDocument kind="slo" name={name ?? ''} />;
   };
   return (
     <div class="page">

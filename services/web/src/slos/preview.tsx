@@ -22,7 +22,7 @@ export function Preview({ fields }: { fields: Record<string, string> }) {
   });
   const isInvalid = hasStatus(error, 400);
   return (
-    <section class="slo-preview" aria-label="Preview" aria-busy={loading}>
+    <section class="form-preview" aria-label="Preview" aria-busy={loading}>
       {!isComplete && <p class="faint">Choose a service to see how it has done in the last days.</p>}
       {error && <p class="notice">{isInvalid ? error.message : `There is no preview: ${error.message}`}</p>}
       {value ? <PreviewResult found={value} /> : loading && <Skeleton />}

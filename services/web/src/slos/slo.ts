@@ -11,8 +11,6 @@ export function loadSlos(signal: AbortSignal): Promise<SlosResponse> {
   return json('api/slos', { ...scopeQuery(), max_age: maxAge() }, { signal });
 }
 
-export const definitionPath = (name: string) => `api/slos/${encodeURIComponent(name)}`;
-
 export interface StoredSlo {
   definition: SloDefinition;
   etag: string | undefined;
@@ -21,7 +19,7 @@ export interface StoredSlo {
 /** Undefined unless an SLO of this name was set by API. */
 export async function loadDefinition(name: string, signal: AbortSignal): Promise<StoredSlo | undefined> {
   try {
-    const response = await request(definitionPath(name), {}, { signal });
+    const response = await request(`api/slos/${encodeURIComponent(name)}`, {}, { signal });
     return { definition: await response.json(), etag: response.headers.get('etag') ?? undefined };
   } catch (error) {
     if (hasStatus(error, 404)) return undefined;

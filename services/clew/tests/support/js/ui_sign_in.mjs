@@ -52,13 +52,13 @@ await run({
     await context.clearCookies({ name: /^clew_id/ });
     await button(page, 'Save').click();
     await page.getByRole('link', { name: 'conflict' }).click();
-    await page.getByText('by operator@example.com').waitFor();
+    await page.getByRole('cell', { name: 'operator@example.com', exact: true }).waitFor();
     await settle(page);
 
     // Without any token, the provider's own session is enough.
     await context.clearCookies({ name: /^clew_/ });
     await page.reload();
-    await page.getByText('by operator@example.com').waitFor();
+    await page.getByRole('cell', { name: 'operator@example.com', exact: true }).waitFor();
     const header = (await cookies()).map(({ name, value }) => `${name}=${value}`).join('; ');
 
     await page.getByTitle('Settings').click();
@@ -68,7 +68,7 @@ await run({
     await button(page, 'Sign in').click();
     // The provider has revoked the consent along with the token.
     await button(page, 'Continue').click();
-    await page.getByText('by operator@example.com').waitFor();
+    await page.getByRole('cell', { name: 'operator@example.com', exact: true }).waitFor();
     return header;
   },
 

@@ -1,0 +1,1 @@
+import{Ra as t,Za as r,a as o,se as e}from"./chunk-HRZZFKI6.js";async function m(n,i){if(confirm(`Unpin this ${n}? What only the pin has kept is deleted.`))return t(p(n,i),{},{method:"DELETE"})}var p,s=o(()=>{"use strict";e();r();p=(n,i)=>`api/pins/${n}s/${encodeURIComponent(i)}`});export{p as a,m as b,s as c};

@@ -1,0 +1,1 @@
+import{a as n,se as t}from"./chunk-HRZZFKI6.js";function r(c,o){let e=URL.createObjectURL(c);Object.assign(document.createElement("a"),{href:e,download:o}).click(),setTimeout(()=>URL.revokeObjectURL(e),6e4)}var i=n(()=>{"use strict";t()});export{r as a,i as b};

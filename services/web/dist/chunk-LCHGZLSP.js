@@ -1,1 +1,0 @@
-import{a as r,g as e,n as g,re as o}from"./chunk-Q27UFENE.js";function a(t=!1){let[n,s]=e(t);return[n,()=>s(i=>!i)]}var l=r(()=>{"use strict";o();g()});export{a,l as b};

@@ -1,0 +1,1 @@
+import{Jb as r,Kb as i,a,ma as e,na as n,se as o}from"./chunk-HRZZFKI6.js";function u({rows:t}){return t[0]?e(r,{class:"document-table",columns:Object.keys(t[0]),children:t.map((l,m)=>e("tr",{children:Object.entries(l).map(([c,p])=>e("td",{children:p},c))},m))}):null}var b=a(()=>{"use strict";o();i();n()});export{u as a,b};
