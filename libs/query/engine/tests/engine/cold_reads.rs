@@ -67,6 +67,16 @@ static MANY: LazyLock<Vec<Vec<u8>>> = LazyLock::new(|| {
     (0..BLOCKS).map(|at| block(at * BLOCK_SPANS..(at + 1) * BLOCK_SPANS)).collect()
 });
 
+/// Each block has a late trace, which is among the newest of the next block.
+static OVERLAPPING: LazyLock<Vec<Vec<u8>>> = LazyLock::new(|| {
+    let spans = |at: u64| {
+        let (start, late) = (at * BLOCK_SPANS, (at + 2) * BLOCK_SPANS - 3 * TRACE_SPANS);
+        let own = (start..start + BLOCK_SPANS).filter(|n| n % BLOCK_SPANS / TRACE_SPANS != 297);
+        own.chain((late..late + TRACE_SPANS).filter(move |_| at < 15))
+    };
+    (0..16).map(|at| block_from_request(encode_request(&[], spans(at).map(span)))).collect()
+});
+
 static LARGE: LazyLock<Vec<Vec<u8>>> = LazyLock::new(|| vec![block(0..LARGE_SPANS)]);
 
 /// Every span has a large resource of its own, so the tail is mostly resources.
@@ -193,6 +203,16 @@ fn a_search_with_enough_new_matches_leaves_old_blocks_alone() {
             assert_eq!(cost.found.len(), 20);
             assert_eq!(cost.reads[..60], [reads; 60], "{query}");
         }
+    });
+}
+
+#[test]
+fn a_search_with_enough_matches_only_waits_for_the_blocks_that_overlap_them() {
+    simulate(&OVERLAPPING, |bucket| async move {
+        let cost = bucket.search(&plan("{ name = `often` }", 5)).await;
+        let newest = (1..=5).map(|traces| 16 * BLOCK_SPANS - traces * TRACE_SPANS);
+        assert_eq!(cost.found, Vec::from_iter(newest));
+        assert_eq!(cost.reads[..14], [0; 14]);
     });
 }
 

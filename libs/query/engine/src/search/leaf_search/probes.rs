@@ -1,6 +1,7 @@
 //! Probes sources for their candidates, in waves. A search with a deadline does not wait long for the
 //! last sources of a wave: they keep running while it goes on, so a slow one does not hide the others.
 
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::pin::pin;
 use std::sync::Arc;
@@ -69,7 +70,10 @@ impl<'a> LeafSearch<'a> {
         probes: &mut RunningProbes<'a>,
     ) -> Result<(), QueryError> {
         let (sources, plan, before) = (self.sources, self.plan, self.meter.snapshot());
+        let (order, threshold) = (plan.page().order, self.expected_threshold());
         let unread = self.unread_sources.iter().rev().map(|at| sources[*at].info());
+        let unread =
+            unread.take_while(|info| threshold.is_none_or(|key| order.source_key_min(info) <= key));
         let remaining = self.deadline.map(SearchDeadline::remaining);
         let size = self.waves.next_size(unread, &self.engine.limits, remaining).max(1);
         let wave = self.unread_sources.split_off(self.unread_sources.len() - size);
@@ -83,6 +87,16 @@ impl<'a> LeafSearch<'a> {
         let after = self.meter.snapshot();
         self.waves.record(after.candidates, after.reads > before.reads);
         Ok(())
+    }
+
+    /// The sort key of the last trace of the response, if the matches so far are enough to fill it. Most
+    /// of them are not ranked yet, because they wait for the sources whose times overlap theirs.
+    fn expected_threshold(&self) -> Option<u64> {
+        let decided = self.waiting.iter().filter(|Reverse(candidate)| candidate.is_decided);
+        let ranked = self.ranked.keys().map(|(key, _)| *key);
+        let mut keys = Vec::from_iter(decided.map(|Reverse(of)| of.key).chain(ranked));
+        let last = self.plan.limit().checked_sub(1).filter(|_| self.may_skip_sources)?;
+        (last < keys.len()).then(|| *keys.select_nth_unstable(last).1)
     }
 
     /// Waits for the next source of an earlier wave, and takes those that follow soon.
