@@ -282,10 +282,9 @@ impl SearchPlan {
         self.0.spans_per_spanset
     }
 
-    /// The fewest spans that a matching trace can have.
-    pub(crate) fn spans_min(&self) -> usize {
-        let pipeline = self.0.selection.pipeline.as_ref();
-        pipeline.and_then(|pipeline| pipeline.spans_min()).map_or(1, |(_, spans)| spans)
+    /// The pipeline, if some traces are too small to match it.
+    pub(crate) fn pipeline_with_size_min(&self) -> Option<&CompiledPipeline> {
+        self.0.selection.pipeline.as_deref().filter(|pipeline| pipeline.has_size_min())
     }
 
     /// Whether a whole trace with this duration in nanoseconds can match.

@@ -6,6 +6,7 @@
 //! to spansets, and a trace matches if any remain.
 
 mod aggregate;
+mod bounds;
 mod compile;
 mod condition;
 mod decoded;
@@ -21,6 +22,7 @@ use clew_traceql::plan::Prefilter;
 use clew_traceql::value::{CompareOp, Static};
 use clew_traceql::{EvalError, FieldExpr, FieldRef};
 
+pub(crate) use self::bounds::TraceSize;
 pub(crate) use self::condition::{
     FragmentCondition, TraceCondition, fragment_prefilter, needs_whole_span,
 };
@@ -128,6 +130,7 @@ struct CompiledAggregate {
     /// The name in the response.
     label: Arc<str>,
     function: AggregateFunction,
+    is_of_duration: bool,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -190,30 +193,6 @@ impl CompiledPipeline {
     /// Whether it returns the spans that pass its only filter.
     pub(crate) fn is_single_filter(&self) -> bool {
         matches!(*self.stages, [CompiledStage::Spansets(SpansetPlan::Filter(_))])
-    }
-
-    /// The index of the first filter, and the minimum number of spans that must pass it for a trace to
-    /// match. No stage adds spans, so a later `count()` sets this minimum. `None` if it is below two.
-    pub(crate) fn spans_min(&self) -> Option<(usize, usize)> {
-        let [CompiledStage::Spansets(SpansetPlan::Filter(first)), rest @ ..] = &*self.stages else {
-            return None;
-        };
-        let required = rest.iter().filter_map(|stage| match stage {
-            CompiledStage::Scalar(CompiledScalarFilter {
-                op,
-                left:
-                    ScalarPlan::Aggregate(CompiledAggregate {
-                        function: AggregateFunction::Count, ..
-                    }),
-                right: ScalarPlan::Literal(Static::Int(count)),
-            }) => match op {
-                CompareOp::Gt => usize::try_from(*count).ok()?.checked_add(1),
-                CompareOp::Ge | CompareOp::Eq => usize::try_from(*count).ok(),
-                _ => None,
-            },
-            _ => None,
-        });
-        required.max().filter(|spans| *spans > 1).map(|spans| (*first, spans))
     }
 
     /// Whether a trace may have several spansets.

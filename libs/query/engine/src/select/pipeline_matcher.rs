@@ -13,7 +13,7 @@ use super::index::{FilterRows, RowIndex, TraceRows};
 use super::row_matcher::{RowMatcher, RowMatches};
 use super::rows::{OrdinalSet, condition_rows, split_traces, split_traces_with};
 use crate::columns::ColumnBatch;
-use crate::eval::pipeline::{CompiledPipeline, Spanset, TraceCondition, TraceSpans};
+use crate::eval::pipeline::{CompiledPipeline, Spanset, TraceCondition, TraceSize, TraceSpans};
 use crate::eval::structure::{SpanParent, TraceStructure};
 
 /// A pipeline on one source.
@@ -102,14 +102,14 @@ impl<'a, I: RowIndex> PipelineMatcher<'a, I> {
     }
 
     /// Visits whole traces in the given order, each with its spansets, whose spans are rows. `None`
-    /// means that the trace has to be decoded. Traces with too few spans to match are skipped.
+    /// means that the trace has to be decoded. Traces that are too small to match are skipped.
     /// Stops if parts of the index have to be loaded first.
     pub(super) fn run(
         &self,
         traces: &[CandidateTrace],
         mut visit: impl FnMut(CandidateTrace, Option<Vec<Spanset>>) -> ControlFlow<()>,
     ) -> Result<(), BlockError> {
-        let traces = self.with_enough_spans(traces)?;
+        let traces = self.without_small_traces(traces)?;
         let batch = self.read_batch(&traces)?;
         let _ = traces.iter().try_for_each(|trace| {
             if self.index.is_missing_index_parts() {
@@ -120,22 +120,29 @@ impl<'a, I: RowIndex> PipelineMatcher<'a, I> {
         Ok(())
     }
 
-    /// Skips traces that are too small to pass a later `count()`, so that `by` need not decode them.
-    fn with_enough_spans<'t>(
+    /// Skips traces that are too small for a later aggregate, so that their values are not read.
+    fn without_small_traces<'t>(
         &self,
         traces: &'t [CandidateTrace],
     ) -> Result<Cow<'t, [CandidateTrace]>, BlockError> {
-        let spans_min = self.pipeline.spans_min().filter(|_| self.pipeline.has_groups());
-        let Some((filter, spans_min)) = spans_min else { return Ok(Cow::Borrowed(traces)) };
-        let candidates = self.filter(filter).candidates()?.set.as_some();
-        let candidates = candidates.map(|rows| FilterRows::new(rows.clone(), self.index));
-        let has_enough = |trace: &&CandidateTrace| {
-            self.index.trace_rows(trace.ordinal).is_none_or(|rows| match &candidates {
-                Some(candidates) => rows.matching_positions(candidates).len() >= spans_min,
-                None => rows.count() as usize >= spans_min,
-            })
+        let (index, pipeline) = (self.index, self.pipeline);
+        // A Zipkin span may last longer than any of its parts.
+        if !pipeline.has_size_min() || index.has_zipkin_spans() {
+            return Ok(Cow::Borrowed(traces));
+        }
+        // Counting the candidate spans only pays if `by` would have to decode them.
+        let filter = pipeline.first_filter().filter(|_| pipeline.has_groups());
+        let candidates = filter.map(|filter| self.filter(filter).candidates()).transpose()?;
+        let candidates = candidates.and_then(|of| of.set.as_some());
+        let candidates = candidates.map(|rows| FilterRows::new(rows.clone(), index));
+        let may_match = |trace: &&CandidateTrace| {
+            let nanos = trace.end.0.saturating_sub(trace.start.0);
+            let admits = |spans| pipeline.admits_size(TraceSize { spans, nanos });
+            let count = |of| Some(index.trace_rows(trace.ordinal)?.matching_positions(of).len());
+            admits(trace.spans.into())
+                && candidates.as_ref().and_then(count).is_none_or(|spans| admits(spans as u64))
         };
-        Ok(traces.iter().filter(has_enough).copied().collect())
+        Ok(traces.iter().filter(may_match).copied().collect())
     }
 
     /// Drops fragments without a matching span. If lookups are inexact, this checks the columns.

@@ -7,6 +7,7 @@ use clew_model::{TimeInterval, TimeRange, TraceId, UnixNanos};
 use clew_proto::query::v1::{SearchResponse, SplitTraceExtent};
 
 use super::split_set::SplitSet;
+use crate::eval::pipeline::TraceSize;
 use crate::plan::SearchPlan;
 use crate::search::order::{RankBounds, SortField, TraceRank};
 use crate::select::candidate_trace::CandidateTrace;
@@ -184,7 +185,7 @@ impl SplitCandidateQueue {
     /// [rank them by all their fragments](Self::rerank).
     pub fn to_rerank(&self, merged: &SearchResponse, plan: &SearchPlan) -> Option<SplitSet> {
         let threshold = threshold_rank(merged, plan);
-        if threshold.is_none() && plan.spans_min() <= 1 {
+        if threshold.is_none() && plan.pipeline_with_size_min().is_none() {
             return None;
         }
         let ahead = self.waiting.iter().filter(|best| threshold.is_none_or(|last| **best <= last));
@@ -193,11 +194,13 @@ impl SplitCandidateQueue {
     }
 
     /// Moves back the traces that began long before their matching fragments. `extents` has those of
-    /// `ids` that overlap the time range, so the others are dropped, as are those with too few spans.
+    /// `ids` that overlap the time range, so the others are dropped, as are those that are too small.
     pub fn rerank(&mut self, ids: &SplitSet, extents: Vec<SplitTraceExtent>, plan: &SearchPlan) {
         let extents = SplitExtents::from_messages(extents);
+        let pipeline = plan.pipeline_with_size_min();
         let may_match = |of: &JoinedExtent| {
-            of.spans_max as usize >= plan.spans_min() || !of.is_complete(plan.range())
+            let size = TraceSize { spans: of.spans_max.into(), nanos: of.period.nanos() };
+            !of.is_complete(plan.range()) || pipeline.is_none_or(|it| it.admits_size(size))
         };
         self.waiting
             .retain(|(_, id)| !ids.contains(id) || extents.0.get(id).is_some_and(may_match));

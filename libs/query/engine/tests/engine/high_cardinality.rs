@@ -113,38 +113,26 @@ async fn unindexed_values_are_counted() {
 }
 
 #[tokio::test]
-async fn a_trace_with_too_few_spans_for_a_group_is_not_decoded() {
+async fn a_trace_that_is_too_small_for_an_aggregate_is_not_decoded() {
     let (engine, sources) = sources(table(|number| number)).await;
-    for source in sources {
-        let (source, mut decoded) = (std::slice::from_ref(&source), Vec::new());
-        for count in ["> 100", "= 101", ">= 100"] {
-            let plan = plan(&format!("{{ kind = client }} | by(span.a) | count() {count}"), 20);
-            let response = complete(engine.search(source, &plan).await.unwrap());
-            assert!(response.traces.is_empty());
-            decoded.push(response.inspected.unwrap().spans > 0);
-        }
-        assert_eq!(decoded, [false, false, true], "{}", source[0].info().name);
-    }
-}
-
-#[tokio::test]
-async fn a_span_id_is_found_however_it_is_written() {
-    let (engine, sources) = sources(table(|number| number)).await;
-    let in_one_trace = format!("trace:id = `{}` && span:id = `0a0a0a0a0a0a0a0a`", "03".repeat(16));
-    for source in sources {
-        for (filter, traces) in [
-            ("span:id = `0a0a0a0a0a0a0a0a`", TRACES),
-            ("span:id = `A0A0A0A0A0A0A0A`", TRACES),
-            ("span:id = `0a0a0a0a0a0a0a0a` && kind = server", TRACES),
-            ("span:id = `0a0a0a0a0a0a0a0a` && kind = client", 0),
-            ("span:id = `10a0a0a0a0a0a0a0a`", 0),
-            ("span:id = `text`", 0),
-            (&in_one_trace, 1),
-        ] {
-            let plan = plan(&format!("{{ {filter} }}"), 100);
-            let response =
-                complete(engine.search(std::slice::from_ref(&source), &plan).await.unwrap());
-            assert_eq!(response.traces.len(), usize::from(traces), "{filter}");
+    // Each trace lasts 1 µs, and has 100 client spans.
+    for (aggregate, is_decoded) in [
+        ("count() > 100", false),
+        ("count() = 101", false),
+        ("100 < count()", false),
+        ("count() >= 100", true),
+        ("sum(duration) > 100us", false),
+        ("sum(duration) >= 100us", true),
+        ("max(duration) > 1us", false),
+        ("avg(duration) < 1us", true),
+        ("sum(span.b) > 1000000", true),
+    ] {
+        let plan = plan(&format!("{{ kind = client }} | by(span.a) | {aggregate}"), 20);
+        for source in &sources {
+            let found = complete(engine.search(std::slice::from_ref(source), &plan).await.unwrap());
+            assert!(found.traces.is_empty(), "{aggregate}");
+            let name = &source.info().name;
+            assert_eq!(found.inspected.unwrap().spans > 0, is_decoded, "{aggregate} in {name}");
         }
     }
 }

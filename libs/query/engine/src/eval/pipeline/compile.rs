@@ -17,6 +17,10 @@ use super::{
 };
 use crate::eval::row_filter::RowFilter;
 
+const fn is_duration(value: &FieldExpr) -> bool {
+    matches!(value, FieldExpr::Field(FieldRef::Intrinsic { intrinsic: Intrinsic::Duration, .. }))
+}
+
 impl CompiledPipeline {
     /// Compiles a checked pipeline, with its filters in normal form.
     pub(crate) fn new(written: &ast::Pipeline) -> CompiledPipeline {
@@ -30,12 +34,6 @@ impl CompiledPipeline {
         let mut compiler = PipelineCompiler::default();
         let stages = compiler.stages(pipeline);
         let PipelineCompiler { filters, values, is_structural, has_groups } = compiler;
-        let is_duration = |value: &FieldExpr| {
-            matches!(
-                value,
-                FieldExpr::Field(FieldRef::Intrinsic { intrinsic: Intrinsic::Duration, .. })
-            )
-        };
         CompiledPipeline {
             condition: condition::stages_condition(&stages, &filters),
             fragment: FragmentCondition::new(Prefilter::All),
@@ -163,6 +161,9 @@ impl PipelineCompiler {
             ast::Aggregate::Max(expr) => AggregateFunction::Max(self.value(expr)),
             ast::Aggregate::Sum(expr) => AggregateFunction::Sum(self.value(expr)),
         };
-        CompiledAggregate { label: Arc::from(label), function }
+        // `count()` has no value of its own.
+        let has_value = !matches!(function, AggregateFunction::Count);
+        let is_of_duration = has_value && self.values.last().is_some_and(is_duration);
+        CompiledAggregate { label: Arc::from(label), function, is_of_duration }
     }
 }

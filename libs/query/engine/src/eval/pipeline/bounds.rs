@@ -1,0 +1,68 @@
+//! Rules out a trace by its size alone. No spanset has more spans than its trace, and no span lasts
+//! longer, so these two figures limit `count()` and every aggregate of `duration`.
+
+use clew_traceql::value::{CompareOp, Static, compare};
+
+use super::{
+    AggregateFunction, CompiledAggregate, CompiledPipeline, CompiledScalarFilter, CompiledStage,
+    ScalarPlan, SpansetPlan,
+};
+
+/// At most how many spans a trace has, and how long it lasts.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct TraceSize {
+    pub(crate) spans: u64,
+    pub(crate) nanos: u64,
+}
+
+impl CompiledPipeline {
+    /// False if some stage needs a larger aggregate than such a trace can have.
+    pub(crate) fn admits_size(&self, size: TraceSize) -> bool {
+        self.stages.iter().all(|stage| match stage {
+            CompiledStage::Scalar(filter) => filter.admits_size(size),
+            _ => true,
+        })
+    }
+
+    /// Whether some traces are too small to match.
+    pub(crate) fn has_size_min(&self) -> bool {
+        !self.admits_size(TraceSize { spans: 1, nanos: 0 })
+    }
+
+    /// The filter that is its first stage. No stage adds spans, so aggregates only see those that pass it.
+    pub(crate) fn first_filter(&self) -> Option<usize> {
+        match self.stages.first()? {
+            CompiledStage::Spansets(SpansetPlan::Filter(first)) => Some(*first),
+            _ => None,
+        }
+    }
+}
+
+impl CompiledScalarFilter {
+    fn admits_size(&self, size: TraceSize) -> bool {
+        let (op, aggregate, literal) = match (&self.left, &self.right) {
+            (ScalarPlan::Aggregate(of), ScalarPlan::Literal(literal)) => (self.op, of, literal),
+            (ScalarPlan::Literal(literal), ScalarPlan::Aggregate(of)) => {
+                (self.op.flipped(), of, literal)
+            }
+            _ => return true,
+        };
+        let op = match op {
+            CompareOp::Gt => CompareOp::Gt,
+            CompareOp::Ge | CompareOp::Eq => CompareOp::Ge,
+            _ => return true,
+        };
+        aggregate.upper_bound(size).and_then(|bound| compare(op, &bound, literal)) != Some(false)
+    }
+}
+
+impl CompiledAggregate {
+    fn upper_bound(&self, TraceSize { spans, nanos }: TraceSize) -> Option<Static> {
+        match self.function {
+            AggregateFunction::Count => Some(Static::Int(i64::try_from(spans).ok()?)),
+            _ if !self.is_of_duration => None,
+            AggregateFunction::Sum(_) => Some(Static::duration(nanos.saturating_mul(spans))),
+            _ => Some(Static::duration(nanos)),
+        }
+    }
+}
