@@ -4,6 +4,7 @@ mod gate;
 mod span_versions;
 mod tokens;
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -364,9 +365,10 @@ impl<'a> ChangeReader<'a> {
         let mut coarse = ChangeReader::new(self.reader, &timeline, self.scope);
         let versions = coarse.read_versions(request, ServiceSet::All).await?;
         let (releases, versions) = coarse.find_releases(versions).await?;
+        let older = Box::pin(coarse.find_older_canaries(&versions, &releases)).await?;
         self.missing.merge(coarse.missing);
-        let mut names = find_undated_versions(&timeline, &versions, &releases);
-        names.extend(releases.into_iter().map(|release| release.service.name));
+        let found = releases.into_iter().chain(older);
+        let names = BTreeSet::from_iter(found.map(|release| release.service.name));
         Ok(ServiceSet::Named(Vec::from_iter(names)))
     }
 

@@ -3,10 +3,12 @@
 
 use std::sync::Arc;
 
+use hashbrown::HashSet;
+
 use crate::dimensions;
 use crate::identity::split_qualifier;
 use crate::keys::{SeriesKey, SeriesNames, SeriesShape};
-use crate::selection::{RollupSelection, SpanClock};
+use crate::selection::{RollupSelection, ServiceSet, SpanClock};
 use crate::series::{NamePrecision, OVERFLOW_NAME, SeriesTiming, without_version};
 use crate::usage::UsageItem;
 
@@ -15,8 +17,8 @@ pub(crate) struct SeriesProjector<'a> {
     dimensions: NameCache<u32>,
     namespaces: NameCache<u32>,
     errors: NameCache<u32>,
-    services: NameCache<bool>,
-    servers: NameCache<bool>,
+    services: SelectedServices<'a>,
+    servers: SelectedServices<'a>,
     /// The numbers of [`OVERFLOW_NAME`] and of the empty name.
     placeholders: Option<(u32, u32)>,
 }
@@ -35,9 +37,37 @@ impl<T: Copy> NameCache<T> {
     }
 }
 
+/// Tells by the number of its name whether a service is in a set.
+struct SelectedServices<'a> {
+    set: &'a ServiceSet,
+    /// A set may name hundreds of services, and each chunk of a rollup has as many.
+    named: HashSet<&'a str>,
+    known: NameCache<bool>,
+}
+
+impl SelectedServices<'_> {
+    fn new(set: &ServiceSet) -> SelectedServices<'_> {
+        let named = match set {
+            ServiceSet::Named(names) => names.iter().map(|name| &**name).collect(),
+            ServiceSet::All | ServiceSet::Hashes(_) => HashSet::new(),
+        };
+        SelectedServices { set, named, known: NameCache::default() }
+    }
+
+    #[inline]
+    fn contains(&mut self, name: u32, names: &SeriesNames) -> bool {
+        self.known.get(name, || match self.set {
+            ServiceSet::Named(_) => self.named.contains(&*names[name]),
+            set => set.contains(&names[name]),
+        })
+    }
+}
+
 impl SeriesProjector<'_> {
     pub(crate) fn new(selection: &RollupSelection) -> SeriesProjector<'_> {
-        let (dimensions, namespaces, errors, services, servers) = Default::default();
+        let (dimensions, namespaces, errors) = Default::default();
+        let [services, servers] =
+            [&selection.services, &selection.servers].map(SelectedServices::new);
         SeriesProjector {
             selection,
             dimensions,
@@ -58,10 +88,8 @@ impl SeriesProjector<'_> {
         let is_selected = match key.service() {
             Some(service) => {
                 let server = key.shape.edge().map(|(_, server)| key.names[server]);
-                self.services.get(service, || services.contains(&names[service]))
-                    && server.is_none_or(|server| {
-                        self.servers.get(server, || servers.contains(&names[server]))
-                    })
+                self.services.contains(service, names)
+                    && server.is_none_or(|server| self.servers.contains(server, names))
             }
             None => services.includes_overflow() && servers.includes_overflow(),
         };

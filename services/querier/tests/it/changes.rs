@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use clew_model::otlp::view::kind;
 use clew_model::time::{MINUTE_NANOS, parse_timestamp};
+use clew_querier::QuerierConfig;
 use serde_json::{Value, json};
 
 use crate::spans::{MILLI, SpanDraft};
@@ -227,7 +228,8 @@ async fn each_operation_of_a_release_has_the_query_for_its_requests() {
 async fn a_canary_that_is_older_than_the_baseline_is_found() {
     // The hour of the tests begins at half past, so the canary begins with an hour.
     const RELEASED: i64 = -210;
-    let traffic = Traffic::new();
+    // With many spans, `releases_only` screens the services in longer steps first.
+    let traffic = Traffic::with(QuerierConfig { estimate_above_spans: 1, ..Default::default() });
     for (minute, at) in (-450..60).flat_map(|minute| (0..5).map(move |at| (minute, at))) {
         let (version, ms) = if minute >= RELEASED && at == 0 { ("2", 100) } else { ("1", 20) };
         traffic.add(traffic.root("cart", minute).ms(ms).resource("service.version", version));
