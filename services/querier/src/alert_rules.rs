@@ -1,8 +1,8 @@
 //! `GET /api/alert-rules` and `/api/alert-rule-preview`: which rules fire, and when one would have.
 
+use clew_api::ScopeQuery;
 use clew_api::alert_rules::{
-    AlertRuleDefinition, AlertRulePreview, AlertRulePreviewQuery, AlertRulesQuery,
-    AlertRulesResponse,
+    AlertRuleDefinition, AlertRulePreviewQuery, AlertRulesQuery, AlertRulesResponse,
 };
 use clew_coordinator::PartialResult;
 use clew_coordinator::request::metrics::check_range;
@@ -20,14 +20,10 @@ impl QueryHandler for AlertRulesQuery {
     const ROUTE: &str = "alert_rules";
 
     fn parse(parameters: &QueryParams) -> Result<Self, ApiError> {
-        Ok(AlertRulesQuery { name: parameters.get("name").map(str::to_owned) })
+        Ok(AlertRulesQuery { name: parameters.text("name") })
     }
 
-    async fn run(
-        self,
-        api: &QuerierState,
-        tenants: &[TenantId],
-    ) -> QueryOutcome<AlertRulesResponse> {
+    async fn run(self, api: &QuerierState, tenants: &[TenantId]) -> QueryOutcome<Self::Response> {
         let [tenant] = tenants else { return Err(ApiError::bad_request(SEVERAL_TENANTS)) };
         let rules = Box::pin(api.ruler.alert_rule_reports(tenant, self.name.as_deref())).await?;
         Ok(PartialResult::complete(AlertRulesResponse { rules }))
@@ -38,27 +34,20 @@ impl QueryHandler for AlertRulePreviewQuery {
     const ROUTE: &str = "alert_rule_preview";
 
     fn parse(parameters: &QueryParams) -> Result<Self, ApiError> {
-        let text = |name| parameters.get(name).map(str::to_owned);
         Ok(AlertRulePreviewQuery {
-            query: text("query").unwrap_or_default(),
-            window: text("window"),
-            pending: text("for"),
+            query: parameters.text("query").unwrap_or_default(),
+            window: parameters.text("window"),
+            pending: parameters.text("for"),
             scope: parameters.scope(),
         })
     }
 
-    async fn run(self, api: &QuerierState, tenants: &[TenantId]) -> QueryOutcome<AlertRulePreview> {
+    async fn run(self, api: &QuerierState, tenants: &[TenantId]) -> QueryOutcome<Self::Response> {
         let [tenant] = tenants else { return Err(ApiError::bad_request(SEVERAL_TENANTS)) };
         let AlertRulePreviewQuery { query, window, pending, scope } = self;
-        let (environment, namespace) = (scope.environment, scope.namespace);
-        let definition = AlertRuleDefinition {
-            query,
-            window,
-            pending,
-            environment,
-            namespace,
-            ..Default::default()
-        };
+        let ScopeQuery { environment, namespace } = scope;
+        let scoped = AlertRuleDefinition { environment, namespace, ..Default::default() };
+        let definition = AlertRuleDefinition { query, window, pending, ..scoped };
         let rule = AlertRule::new(definition).map_err(ApiError::bad_request)?;
         check_range(0, DAY_NANOS, &api.limits.for_tenants(tenants))?;
         Ok(Box::pin(api.ruler.preview_alert_rule(tenant, &rule)).await?)

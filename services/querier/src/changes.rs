@@ -37,7 +37,7 @@ impl QueryHandler for ChangesQuery {
         Ok(ChangesQuery {
             comparison: parse_comparison(parameters)?,
             scope: parameters.scope(),
-            service: parameters.get("service").map(str::to_owned),
+            service: parameters.text("service"),
             releases_only: Some(parameters.flag("releases_only")?),
             hourly: Some(parameters.flag("hourly")?),
         })
@@ -71,11 +71,10 @@ impl QueryHandler for ReleaseCheckQuery {
     const ROUTE: &str = "release_check";
 
     fn parse(parameters: &QueryParams) -> Result<Self, ApiError> {
-        let text = |name| parameters.get(name).map(str::to_owned);
         Ok(ReleaseCheckQuery {
-            service: text("service").unwrap_or_default(),
-            version: text("version").unwrap_or_default(),
-            against: text("against"),
+            service: parameters.text("service").unwrap_or_default(),
+            version: parameters.text("version").unwrap_or_default(),
+            against: parameters.text("against"),
             requests_min: parameters.integer("requests_min", 1..)?,
             comparison: parse_comparison(parameters)?,
             scope: parameters.scope(),

@@ -37,9 +37,9 @@ impl QueryHandler for DiagnoseQuery {
         Ok(DiagnoseQuery {
             comparison: parse_comparison(parameters)?,
             scope: parameters.scope(),
-            service: parameters.get("service").map(str::to_owned),
-            q: parameters.get("q").map(str::to_owned),
-            slo: parameters.get("slo").map(str::to_owned),
+            service: parameters.text("service"),
+            q: parameters.text("q"),
+            slo: parameters.text("slo"),
             about: parameters.parse_with("about", parse_symptom)?,
             quantile: parameters.parse_with("quantile", parse_quantile)?,
             quick: Some(parameters.flag("quick")?),
@@ -94,11 +94,10 @@ async fn token_causes(
     if request.filter.is_some() || request.query.about.is_some() {
         return Vec::new();
     }
-    let found = api
-        .deps
-        .clock
-        .timeout(api.coordinator.query_timeout() / 3, find_token_causes(reader, &request.query));
-    found.await.and_then(Result::ok).map(|found| found.value).unwrap_or_default()
+    let (time, find) =
+        (api.coordinator.query_timeout() / 3, find_token_causes(reader, &request.query));
+    let found = api.deps.clock.timeout(time, find).await;
+    found.and_then(Result::ok).map(|found| found.value).unwrap_or_default()
 }
 
 /// Quick and full diagnoses share their first two rounds.

@@ -11,11 +11,11 @@ use axum::routing::any;
 use clew_access::{ANNOTATE, AccessRequirement, ChangedValues, Credential, OPERATE, READ, Route};
 use clew_api::ApiQuery as _;
 use clew_api::documents::{
-    self as api_types, DocumentReport, DocumentVersionReport, DocumentsQuery, DocumentsResponse,
+    DocumentReport, DocumentVersionReport, DocumentsQuery, DocumentsResponse,
 };
 use clew_api::params::ParamError;
 use clew_catalog::{DocumentKey, DocumentKind, SetDocument, SettingVersion};
-use clew_coordinator::{DocumentFilter, PartialResult};
+use clew_coordinator::PartialResult;
 use clew_model::time::format_rfc3339;
 use clew_model::{TenantId, UnixNanos};
 use clew_proto::metastore::v1::StoredDocument;
@@ -71,8 +71,7 @@ async fn handle_document(
         let written = (head.method == Method::PUT)
             .then(|| parse_document(&body, &format!("the {} is", kind.noun())))
             .transpose()?;
-        let filter = DocumentFilter { name: Some(&name), ..DocumentFilter::new(&tenant, kind) };
-        let stored = api.coordinator.documents(filter).await?.documents.pop();
+        let stored = api.coordinator.documents(&tenant, kind, Some(&name)).await?.pop();
         let stored = stored.map(|stored| stored.content).unwrap_or_default();
         let key = DocumentKey { tenant, kind, name };
         if let Some(written) = written {
@@ -120,43 +119,21 @@ async fn change(
     api.ruler.set_document(command).await.map_err(change_error)
 }
 
-const fn stored_kind(kind: api_types::DocumentKind) -> DocumentKind {
-    match kind {
-        api_types::DocumentKind::Slo => DocumentKind::Slo,
-        api_types::DocumentKind::AlertRule => DocumentKind::AlertRule,
-        api_types::DocumentKind::Board => DocumentKind::Board,
-        api_types::DocumentKind::Marker => DocumentKind::Marker,
-        api_types::DocumentKind::FailureRule => DocumentKind::FailureRule,
-    }
-}
-
 impl QueryHandler for DocumentsQuery {
     const ROUTE: &str = "documents";
 
     fn parse(parameters: &QueryParams) -> Result<Self, ApiError> {
         let kind = parameters.parse_with("kind", |name, text| {
-            api_types::DocumentKind::parse(text).ok_or_else(|| {
-                ParamError::invalid(
-                    name,
-                    text,
-                    "use slo, alert_rule, board, marker or failure_rule",
-                )
-            })
+            DocumentKind::parse(text).map_err(|advice| ParamError::invalid(name, text, advice))
         })?;
-        Ok(DocumentsQuery { kind, name: parameters.get("name").map(str::to_owned) })
+        Ok(DocumentsQuery { kind, name: parameters.text("name") })
     }
 
-    async fn run(
-        self,
-        api: &QuerierState,
-        tenants: &[TenantId],
-    ) -> QueryOutcome<DocumentsResponse> {
+    async fn run(self, api: &QuerierState, tenants: &[TenantId]) -> QueryOutcome<Self::Response> {
         let [tenant] = tenants else { return Err(ApiError::bad_request(SEVERAL_TENANTS)) };
         let mut documents = Vec::new();
-        for kind in self.kind.map_or(api_types::DocumentKind::ALL.to_vec(), |kind| vec![kind]) {
-            let all = DocumentFilter::new(tenant, stored_kind(kind));
-            let filter = DocumentFilter { name: self.name.as_deref(), ..all };
-            for stored in api.coordinator.documents(filter).await?.documents {
+        for kind in self.kind.map_or(DocumentKind::ALL.to_vec(), |kind| vec![kind]) {
+            for stored in api.coordinator.documents(tenant, kind, self.name.as_deref()).await? {
                 let versions = std::iter::once(&stored).chain(&stored.earlier);
                 let versions = versions.map(describe_version).collect();
                 documents.push(DocumentReport { kind, name: stored.name, versions });

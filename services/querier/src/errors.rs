@@ -41,10 +41,10 @@ impl QueryHandler for ErrorsQuery {
     fn parse(parameters: &QueryParams) -> Result<Self, ApiError> {
         Ok(ErrorsQuery {
             comparison: parse_comparison(parameters)?,
-            service: parameters.get("service").map(str::to_owned),
+            service: parameters.text("service"),
             scope: parameters.scope(),
-            peer: parameters.get("peer").map(str::to_owned),
-            q: parameters.get("q").map(str::to_owned),
+            peer: parameters.text("peer"),
+            q: parameters.text("q"),
             limit: Some(parameters.limit(GROUPS_LIMIT)?),
             hourly: Some(parameters.flag("hourly")?),
             brief: Some(parameters.flag("brief")?),

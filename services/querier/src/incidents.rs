@@ -69,13 +69,13 @@ impl QueryHandler for IncidentsQuery {
         Ok(IncidentsQuery {
             range: parameters.time_range()?,
             scope: parameters.scope(),
-            service: parameters.get("service").map(str::to_owned),
-            slo: parameters.get("slo").map(str::to_owned),
+            service: parameters.text("service"),
+            slo: parameters.text("slo"),
             state: parameters.parse_with("state", |name, text| {
                 parse_variant(text)
                     .ok_or_else(|| ParamError::invalid(name, text, "use open, ended or accepted"))
             })?,
-            owner: parameters.get("owner").map(str::to_owned),
+            owner: parameters.text("owner"),
             severity: parameters.parse_with("severity", |name, text| {
                 parse_variant(text)
                     .ok_or_else(|| ParamError::invalid(name, text, "use page or ticket"))

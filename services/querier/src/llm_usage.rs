@@ -2,7 +2,6 @@
 
 use clew_analysis::TenantReader;
 use clew_analysis::llm_usage::{LlmUsageReader, calls_of};
-use clew_api::PartialNotice;
 use clew_api::llm_usage::LlmUsageQuery;
 use clew_api::params::TimeRangeParams;
 use clew_coordinator::{MissingSources, PartialResult};
@@ -25,14 +24,13 @@ impl QueryHandler for LlmUsageQuery {
     const ROUTE: &str = "llm_usage";
 
     fn parse(parameters: &QueryParams) -> Result<Self, ApiError> {
-        let text = |name| parameters.get(name).map(str::to_owned);
         Ok(LlmUsageQuery {
             range: parameters.time_range()?,
             scope: parameters.scope(),
-            service: text("service"),
-            trace_id: text("trace_id"),
-            q: text("q"),
-            by: text("by"),
+            service: parameters.text("service"),
+            trace_id: parameters.text("trace_id"),
+            q: parameters.text("q"),
+            by: parameters.text("by"),
         })
     }
 
@@ -68,8 +66,7 @@ impl QueryHandler for LlmUsageQuery {
         let reader = TenantReader::new(&api.coordinator, tenants);
         let mut reader =
             LlmUsageReader { reader, range, hints, is_brief: false, missing: &mut missing };
-        let mut value = Box::pin(reader.read(&calls, &by)).await?;
-        value.partial = PartialNotice::new(missing.message());
+        let value = Box::pin(reader.read(&calls, &by)).await?;
         Ok(PartialResult { value, missing })
     }
 }
@@ -78,9 +75,8 @@ impl QueryHandler for LlmUsageQuery {
 fn parse_filter(text: &str) -> Result<String, ApiError> {
     let invalid = |why: String| ApiError::bad_request(format!("invalid q: {why}"));
     let query = clew_traceql::parse(text).map_err(|error| invalid(error.to_string()))?;
-    let filter = query
-        .as_filter()
-        .ok_or_else(|| invalid("use one filter, such as { span.a = 1 }".to_owned()))?;
+    let example = || invalid("use one filter, such as { span.a = 1 }".to_owned());
+    let filter = query.as_filter().ok_or_else(example)?;
     Ok(format!("({filter})"))
 }
 

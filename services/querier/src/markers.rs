@@ -4,15 +4,16 @@ use std::time::Duration;
 
 use clew_api::diagnose::DiagnoseResponse;
 use clew_api::incidents::{IncidentReport, IncidentTimelineEntry};
-use clew_api::markers::{Marker, MarkerReport, MarkersQuery, MarkersResponse};
+use clew_api::markers::{MarkerReport, MarkersQuery, MarkersResponse};
 use clew_api::params::DEFAULT_LOOKBACK;
 use clew_api::{ScopeQuery, variant_name};
 use clew_catalog::DocumentKind;
-use clew_coordinator::{DocumentFilter, PartialResult};
+use clew_coordinator::PartialResult;
 use clew_model::time::{MINUTE_NANOS, parse_timestamp};
 use clew_model::{TenantId, TimeRange, UnixNanos};
 use clew_proto::metastore::v1::StoredDocument;
 use clew_runtime::ServiceError;
+use serde_json::{Map, Value};
 
 use crate::http::error::{ApiError, QueryOutcome};
 use crate::http::query::QueryHandler;
@@ -34,7 +35,7 @@ impl QueryHandler for MarkersQuery {
         Ok(MarkersQuery {
             range: parameters.time_range()?,
             scope: parameters.scope(),
-            service: parameters.get("service").map(str::to_owned),
+            service: parameters.text("service"),
         })
     }
 
@@ -62,26 +63,15 @@ async fn read_markers(
     tenants: &[TenantId],
 ) -> Result<Vec<MarkerReport>, ServiceError> {
     let describe = |StoredDocument { name, content, author, .. }| {
-        let Marker { text, time, marker_type, service, environment, namespace, incident } =
-            serde_json::from_str(&content).ok()?;
-        let (time, marker_type, author) =
-            (time?, marker_type?, Some(author).filter(|of| !of.is_empty()));
-        Some(MarkerReport {
-            name,
-            time,
-            marker_type,
-            text,
-            service,
-            environment,
-            namespace,
-            incident,
-            author,
-        })
+        let mut fields: Map<String, Value> = serde_json::from_str(&content).ok()?;
+        fields.insert("name".to_owned(), name.into());
+        let author = Some(author).filter(|of| !of.is_empty());
+        Some(MarkerReport { author, ..serde_json::from_value(fields.into()).ok()? })
     };
     let mut markers = Vec::new();
     for tenant in tenants {
-        let listing = api.coordinator.documents(DocumentFilter::new(tenant, DocumentKind::Marker));
-        markers.extend(listing.await?.documents.into_iter().filter_map(describe));
+        let stored = api.coordinator.documents(tenant, DocumentKind::Marker, None).await?;
+        markers.extend(stored.into_iter().filter_map(describe));
     }
     // All are whole seconds in UTC, so they sort as texts.
     markers.sort_by(|a, b| a.time.cmp(&b.time));

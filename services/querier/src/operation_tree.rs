@@ -23,7 +23,7 @@ impl QueryHandler for OperationTreeQuery {
             comparison: parse_comparison(parameters)?,
             scope: parameters.scope(),
             service: parameters.get("service").unwrap_or_default().to_owned(),
-            operation: parameters.get("operation").map(str::to_owned),
+            operation: parameters.text("operation"),
             slowest: Some(parameters.flag("slowest")?),
             compare: Some(parameters.flag("compare")?),
         })

@@ -28,7 +28,7 @@ impl QueryHandler for TranslateQuery {
 
     fn parse(parameters: &QueryParams) -> Result<Self, ApiError> {
         Ok(TranslateQuery {
-            q: parameters.get("q").map(str::to_owned),
+            q: parameters.text("q"),
             range: parameters.time_range()?,
             suggest: Some(parameters.flag("suggest")?),
         })

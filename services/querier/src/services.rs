@@ -39,8 +39,8 @@ impl QueryHandler for ServiceHealthQuery {
     fn parse(parameters: &QueryParams) -> Result<Self, ApiError> {
         Ok(ServiceHealthQuery {
             range: parameters.time_range()?,
-            service: parameters.get("service").map(str::to_owned),
-            owner: parameters.get("owner").map(str::to_owned),
+            service: parameters.text("service"),
+            owner: parameters.text("owner"),
             scope: parameters.scope(),
         })
     }
@@ -88,8 +88,8 @@ impl QueryHandler for ServiceGraphQuery {
             overview: Some(parameters.flag("overview")?),
             include: Some(parameters.all("include")),
             expand: Some(parameters.all("expand")),
-            select: parameters.get("select").map(str::to_owned),
-            find: parameters.get("find").map(str::to_owned),
+            select: parameters.text("select"),
+            find: parameters.text("find"),
         })
     }
 

@@ -21,7 +21,7 @@ impl QueryHandler for UsageQuery {
         Ok(UsageQuery {
             range: parameters.time_range()?,
             scope: parameters.scope(),
-            service: parameters.get("service").map(str::to_owned),
+            service: parameters.text("service"),
             limit: Some(parameters.limit(USAGE_LIMIT)?),
             quick: Some(parameters.flag("quick")?),
         })

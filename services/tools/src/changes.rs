@@ -162,14 +162,10 @@ fn format_release(compared: &ComparedRelease, link: &dyn Fn(&Release) -> String)
     if let more @ 1.. = compared.operations_total.saturating_sub(rows.len()) {
         out += &format!("  and {more} more\n");
     }
-    for (name, of) in
-        compared.llm_usage.iter().flat_map(|both| [("old", both.old), ("new", both.new)])
-    {
-        out += &format!(
-            "  {name}: {:.0} tokens per request, in {}\n",
-            of.tokens_per_request(),
-            of.usage
-        );
+    let sides = compared.llm_usage.iter().flat_map(|both| [("old", both.old), ("new", both.new)]);
+    for (name, of) in sides {
+        let (each, usage) = (of.tokens_per_request(), of.usage);
+        out += &format!("  {name}: {each:.0} tokens per request, in {usage}\n");
     }
     format!("{out}  {}\n", link(release))
 }

@@ -10,7 +10,7 @@ use clew_config::yaml;
 use clew_status::table::format_table;
 use reqwest::Method;
 use reqwest::header::{ETAG, IF_MATCH, IF_NONE_MATCH};
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, json};
 
 use self::files::{FileEntry, read_entries};
 use crate::api_client::{ApiClient, NO_PARAMETERS};
@@ -26,7 +26,7 @@ pub async fn run(args: DocumentArgs, out: &mut dyn FnMut(&str)) -> Result<(), Qu
         DocumentCommand::List { kind, api } => {
             let row = |of: &DocumentReport| {
                 let [time, author] = of.versions.first().map(origin).unwrap_or_default();
-                [kind_name(of.kind), escape(&of.name), time, author]
+                [of.kind.slug(), escape(&of.name), time, author]
             };
             let rows = Vec::from_iter(fetch(&api, kind, None).await?.iter().map(row));
             match rows.is_empty() {
@@ -36,30 +36,21 @@ pub async fn run(args: DocumentArgs, out: &mut dyn FnMut(&str)) -> Result<(), Qu
         }
         DocumentCommand::Get { kind, name, api } => out(&to_file(fetch(&api, kind, name).await?)?),
         DocumentCommand::History(NamedDocumentArgs { kind, name, api }) => {
-            for version in
-                fetch(&api, Some(kind), Some(name)).await?.iter().flat_map(|of| &of.versions)
-            {
+            let found = fetch(&api, Some(kind), Some(name)).await?;
+            for version in found.iter().flat_map(|of| &of.versions) {
                 let [time, author] = origin(version);
-                out(&format!(
-                    "{time}  {author}  {}\n",
-                    format_json(&version.content.clone().into())
-                ));
+                out(&format!("{time}  {author}  {}\n", format_json(&json!(version.content))));
             }
         }
         DocumentCommand::Remove(NamedDocumentArgs { kind, name, api }) => {
             api.note_inherited();
             let client = ApiClient::new(&api)?;
-            client
-                .fetch_text(client.request(Method::DELETE, &kind.path(&name), NO_PARAMETERS))
-                .await?;
-            out(&format!("{} {}: removed\n", kind_name(kind), escape(&name)));
+            let request = client.request(Method::DELETE, &kind.path(&name), NO_PARAMETERS);
+            client.fetch_text(request).await?;
+            out(&format!("{} {}: removed\n", kind.slug(), escape(&name)));
         }
     }
     Ok(())
-}
-
-fn kind_name(kind: DocumentKind) -> String {
-    variant_name(kind).replace('_', "-")
 }
 
 /// When a version was written, and by whom.
@@ -76,7 +67,7 @@ async fn fetch(
     let query = DocumentsQuery { kind, name };
     let DocumentsResponse { documents } = fetch_response(api, &query).await?;
     match query.kind.zip(query.name).filter(|_| documents.is_empty()) {
-        Some((kind, name)) => Err(format!("there is no {} {name:?}", kind_name(kind)).into()),
+        Some((kind, name)) => Err(format!("there is no {} {name:?}", kind.slug()).into()),
         None => Ok(documents),
     }
 }
@@ -86,7 +77,7 @@ fn to_file(documents: Vec<DocumentReport>) -> Result<String, String> {
     for DocumentReport { kind, name, versions } in documents {
         let mut entry = Map::from_iter([("name".to_owned(), name.into())]);
         entry.extend(versions.into_iter().take(1).flat_map(|version| version.content));
-        if let Value::Array(list) = file.entry(kind.plural()).or_insert(Value::Array(Vec::new())) {
+        if let Value::Array(list) = file.entry(variant_name(kind) + "s").or_insert(json!([])) {
             list.push(entry.into());
         }
     }
@@ -108,16 +99,14 @@ async fn apply(args: &ApplyArgs, out: &mut dyn FnMut(&str)) -> Result<(), QueryC
     let (mut changes, mut errors) = (Vec::new(), Vec::new());
     for entry in &entries {
         let response = client.send(put(entry, &[("dry_run", "true")])).await?;
-        let place =
-            escape(&format!("{}: {} {}", entry.location, kind_name(entry.kind), entry.name));
+        let place = escape(&format!("{}: {} {}", entry.location, entry.kind.slug(), entry.name));
         if [400, 404, 409, 413].contains(&response.status) {
             errors.push(format!("{place}: {}", escape(&response.text())));
             continue;
         }
         let checked: Value = client.decode(&response)?;
-        for warning in
-            checked["warnings"].as_array().into_iter().flatten().filter_map(Value::as_str)
-        {
+        let warnings = checked["warnings"].as_array().into_iter().flatten();
+        for warning in warnings.filter_map(Value::as_str) {
             print_note(&format!("warning: {place}: {}", escape(warning)));
         }
         let old = stored.iter().find(|of| of.kind == entry.kind && of.name == entry.name);
@@ -127,10 +116,8 @@ async fn apply(args: &ApplyArgs, out: &mut dyn FnMut(&str)) -> Result<(), QueryC
         changes.push((entry, old, is_same));
     }
     if !errors.is_empty() {
-        return Err(QueryCommandError::Invalid(format!(
-            "nothing was changed\n{}",
-            errors.join("\n")
-        )));
+        let message = format!("nothing was changed\n{}", errors.join("\n"));
+        return Err(QueryCommandError::Invalid(message));
     }
     for (entry, old, is_same) in changes {
         if !is_same && !args.dry_run {
@@ -144,7 +131,7 @@ async fn apply(args: &ApplyArgs, out: &mut dyn FnMut(&str)) -> Result<(), QueryC
             None => "created".to_owned(),
         };
         let mood = if args.dry_run && !is_same { "would be " } else { "" };
-        out(&format!("{} {}: {mood}{outcome}\n", kind_name(entry.kind), escape(&entry.name)));
+        out(&format!("{} {}: {mood}{outcome}\n", entry.kind.slug(), escape(&entry.name)));
     }
     Ok(())
 }

@@ -30,10 +30,8 @@ fn format_usage(found: &LlmUsageResponse) -> String {
         [escape(&name.join(", ")), calls, input, output, cost, lacking]
     };
     let (by, rows) = (escape(&found.by.join(", ")), Vec::from_iter(found.groups.iter().map(row)));
-    let table = format_table(
-        [&by, "calls", "input tokens", "output tokens", "cost", "calls without cost"],
-        &rows,
-    );
+    let headings = [&by, "calls", "input tokens", "output tokens", "cost", "calls without cost"];
+    let table = format_table(headings, &rows);
     let cut = (found.groups_total > rows.len())
         .then(|| format!("Only {} of {} groups are shown.\n", rows.len(), found.groups_total));
     format!("{table}\nIn all: {}\n{}", found.total, cut.unwrap_or_default())

@@ -23,6 +23,7 @@ use crate::terminal::{escape, print_note};
 
 /// How long the user may take in the browser.
 const TIMEOUT: Duration = Duration::from_secs(600);
+const RESPONSE_TIME: Duration = Duration::from_millis(300);
 
 fn connect(args: &SignOutArgs) -> Result<(Client, Url), String> {
     args.server.note_inherited();
@@ -53,12 +54,9 @@ pub async fn sign_in(args: SignInArgs) -> Result<String, String> {
     if !args.no_browser {
         let opener = if cfg!(target_os = "macos") { "open" } else { "xdg-open" };
         // If there is no such program, the user has the address.
-        let _ = Command::new(opener)
-            .arg(page.as_str())
-            .stdin(Stdio::null())
-            .stdout(Stdio::null())
-            .stderr(Stdio::null())
-            .spawn();
+        let mut open = Command::new(opener);
+        open.arg(page.as_str()).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
+        let _ = open.spawn();
     }
     let code = Clock::system().timeout(TIMEOUT, receive_code(listener, state)).await;
     let code = code.ok_or("nobody has signed in within ten minutes")??;
@@ -68,34 +66,28 @@ pub async fn sign_in(args: SignInArgs) -> Result<String, String> {
 
 /// Waits until the browser brings the provider's answer.
 async fn receive_code(listener: TcpListener, state: String) -> Result<String, String> {
-    let (sender, mut answer) = tokio::sync::watch::channel(None);
+    let (sender, mut answers) = tokio::sync::mpsc::channel(1);
     let receive = async move |Query(mut query): Query<HashMap<String, String>>| {
         if query.get("state") != Some(&state) {
-            return (
-                StatusCode::BAD_REQUEST,
-                "This is not the sign-in that the command waits for.",
-            );
+            return (StatusCode::BAD_REQUEST, "The command waits for another sign-in.");
         }
         let error = query.remove("error_description").or(query.remove("error")).unwrap_or_default();
         let refusal = format!("the identity provider refuses: {}", escape(&error));
-        sender.send_replace(Some(query.remove("code").ok_or(refusal)));
+        let _ = sender.try_send(query.remove("code").ok_or(refusal));
         (StatusCode::OK, "You can close this tab, and return to the terminal.")
     };
-    let mut received = answer.clone();
     let router = axum::Router::new().route("/", axum::routing::get(receive));
-    let served = axum::serve(listener, router).with_graceful_shutdown(async move {
-        let _ = received.changed().await;
-    });
-    // The response is sent meanwhile. A browser may keep a spare connection open, so the wait is short.
     let answered = async {
-        let _ = answer.changed().await;
-        Clock::system().sleep(Duration::from_secs(1)).await;
+        let answer = answers.recv().await;
+        // The browser gets its response meanwhile.
+        Clock::system().sleep(RESPONSE_TIME).await;
+        answer
     };
-    tokio::select! {
-        _ = served.into_future() => {}
-        () = answered => {}
-    }
-    answer.borrow().clone().unwrap_or_else(|| Err("cannot wait for the browser".to_owned()))
+    let answer = tokio::select! {
+        _ = axum::serve(listener, router).into_future() => None,
+        answer = answered => answer,
+    };
+    answer.ok_or("cannot wait for the browser")?
 }
 
 /// Runs `clew logout`, and returns what to print.

@@ -3,47 +3,58 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-use crate::ApiQuery;
 use crate::link::escape;
+use crate::{ApiQuery, parse_variant, variant_name};
 
+// The catalog stores these numbers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS))]
 #[serde(rename_all = "snake_case")]
 pub enum DocumentKind {
-    Slo,
-    AlertRule,
-    Board,
-    Marker,
-    FailureRule,
+    Slo = 0,
+    AlertRule = 1,
+    Board = 2,
+    Marker = 3,
+    FailureRule = 4,
 }
 
 impl DocumentKind {
     pub const ALL: [DocumentKind; 5] =
         [Self::Slo, Self::AlertRule, Self::Board, Self::Marker, Self::FailureRule];
 
-    /// The key of the list of such documents in a file.
-    pub const fn plural(self) -> &'static str {
+    pub fn from_number(number: u32) -> Option<DocumentKind> {
+        DocumentKind::ALL.into_iter().find(|kind| *kind as u32 == number)
+    }
+
+    /// The word for it in messages.
+    pub const fn noun(self) -> &'static str {
         match self {
-            DocumentKind::Slo => "slos",
-            DocumentKind::AlertRule => "alert_rules",
-            DocumentKind::Board => "boards",
-            DocumentKind::Marker => "markers",
-            DocumentKind::FailureRule => "failure_rules",
+            DocumentKind::Slo => "SLO",
+            DocumentKind::AlertRule => "alert rule",
+            DocumentKind::Board => "board",
+            DocumentKind::Marker => "marker",
+            DocumentKind::FailureRule => "failure rule",
         }
+    }
+
+    /// Its name on the command line and in addresses, such as `alert-rule`.
+    pub fn slug(self) -> String {
+        variant_name(self).replace('_', "-")
     }
 
     /// Where the document with this name is read, written and removed.
     pub fn path(self, name: &str) -> String {
-        format!("/api/{}/{}", self.plural().replace('_', "-"), escape(name))
+        format!("/api/{}s/{}", self.slug(), escape(name))
     }
 
     /// Reads the singular or the plural, with `_` or `-`.
-    pub fn parse(text: &str) -> Option<DocumentKind> {
+    ///
+    /// # Errors
+    /// What to write instead.
+    pub fn parse(text: &str) -> Result<DocumentKind, &'static str> {
         let word = text.to_ascii_lowercase().replace('-', "_");
-        let is_named = |kind: &DocumentKind| {
-            kind.plural() == word || kind.plural().strip_suffix('s') == Some(&word)
-        };
-        DocumentKind::ALL.into_iter().find(is_named)
+        let kind = parse_variant(word.strip_suffix('s').unwrap_or(&word));
+        kind.ok_or("use slo, alert-rule, board, marker or failure-rule")
     }
 }
 

@@ -1,5 +1,6 @@
 //! Selects values in JSON text by a path, without building a tree of the rest.
 
+use std::borrow::Cow;
 use std::fmt;
 
 use serde::Deserialize;
@@ -89,10 +90,14 @@ impl<'de> Visitor<'de> for PathSelector<'_> {
     }
 
     fn visit_map<A: MapAccess<'de>>(mut self, mut entries: A) -> Result<(), A::Error> {
-        while let Some(rest) = entries.next_key_seed(KeyMatcher(self.path))? {
-            match rest {
-                Some(rest) => entries.next_value_seed(self.enter(rest))?,
-                None => drop(entries.next_value::<IgnoredAny>()?),
+        while let Some(ObjectKey(key)) = entries.next_key()? {
+            // A key may have dots, so the path is not split at them.
+            match self.path.strip_prefix(&*key) {
+                Some("") => entries.next_value_seed(self.enter(""))?,
+                Some(rest) if rest.starts_with('.') => {
+                    entries.next_value_seed(self.enter(&rest[1..]))?
+                }
+                _ => drop(entries.next_value::<IgnoredAny>()?),
             }
         }
         Ok(())
@@ -139,30 +144,9 @@ impl<'de> Visitor<'de> for PathSelector<'_> {
     }
 }
 
-/// Reads a key without copying it, and returns the rest of a path that begins with it. So a key may
-/// have dots.
-struct KeyMatcher<'a>(&'a str);
-
-impl<'de, 'a> DeserializeSeed<'de> for KeyMatcher<'a> {
-    type Value = Option<&'a str>;
-
-    fn deserialize<D: Deserializer<'de>>(self, input: D) -> Result<Self::Value, D::Error> {
-        input.deserialize_str(self)
-    }
-}
-
-impl<'a> Visitor<'_> for KeyMatcher<'a> {
-    type Value = Option<&'a str>;
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a key")
-    }
-
-    fn visit_str<E: Error>(self, key: &str) -> Result<Self::Value, E> {
-        let rest = self.0.strip_prefix(key);
-        Ok(rest.and_then(|rest| if rest.is_empty() { Some(rest) } else { rest.strip_prefix('.') }))
-    }
-}
+/// A key is only copied if it has escapes.
+#[derive(Deserialize)]
+struct ObjectKey<'a>(#[serde(borrow)] Cow<'a, str>);
 
 #[cfg(test)]
 mod tests {

@@ -1,5 +1,6 @@
 //! The fields of a span as a filter sees them before the rest of its trace is there.
 
+use std::borrow::Cow;
 use std::cell::OnceCell;
 
 use clew_model::otlp::plain_json::format_value;
@@ -46,30 +47,23 @@ impl<'a> ArrivingSpan<'a> {
         self.events.get_or_init(|| valid(self.view.events()))
     }
 
-    /// Passes the attributes of a scope to `read`. `index` selects the event.
-    fn with_pairs<T>(
-        &self,
-        scope: AttributeScope,
-        index: usize,
-        read: impl FnOnce(&[KeyValueView<'a>]) -> T,
-    ) -> T {
+    /// The attributes of a scope. `index` selects the event.
+    fn pairs(&self, scope: AttributeScope, index: usize) -> Cow<'_, [KeyValueView<'a>]> {
+        let own = || valid(self.view.attributes());
+        let events = || self.events().get(index).into_iter();
         match scope {
-            AttributeScope::Span => {
-                read(self.attributes.get_or_init(|| valid(self.view.attributes())))
-            }
-            AttributeScope::Resource => read(self.resource),
+            AttributeScope::Span => self.attributes.get_or_init(own).into(),
+            AttributeScope::Resource => self.resource.into(),
             AttributeScope::Instrumentation => {
-                read(&valid(self.scope.iter().flat_map(ScopeView::attributes)))
+                valid(self.scope.iter().flat_map(ScopeView::attributes)).into()
             }
-            AttributeScope::Event => {
-                read(&valid(self.events().get(index).into_iter().flat_map(EventView::attributes)))
-            }
-            AttributeScope::Link => read(&[]),
+            AttributeScope::Event => valid(events().flat_map(EventView::attributes)).into(),
+            AttributeScope::Link => Cow::default(),
         }
     }
 
     fn find(&self, scope: AttributeScope, index: usize, name: &str) -> Option<AnyValueView<'a>> {
-        self.with_pairs(scope, index, |all| Some(all.iter().find(|pair| pair.key == name)?.value))
+        Some(self.pairs(scope, index).iter().find(|pair| pair.key == name)?.value)
     }
 }
 
@@ -79,21 +73,14 @@ fn by_code<T: Copy>(all: &[T], code: i32) -> T {
 
 /// As in a search, bytes and maps exist, but equal nothing.
 fn to_static(value: AnyValueView<'_>) -> Option<Static> {
-    Some(match value {
-        AnyValueView::Empty => return None,
-        AnyValueView::String(text) => Static::string(text),
-        AnyValueView::Bool(truth) => Static::Bool(truth),
-        AnyValueView::Int(number) => Static::Int(number),
-        AnyValueView::Double(number) => Static::Float(number),
+    match value {
         AnyValueView::Array(raw) => {
-            use AnyValueView::{Array, Bytes, KeyValueList};
-            let is_scalar =
-                |of: &AnyValueView<'_>| !matches!(of, Array(_) | Bytes(_) | KeyValueList(_));
-            let scalars = array_elements(raw).filter_map(Result::ok).filter(is_scalar);
-            Static::Array(scalars.filter_map(to_static).collect())
+            let elements = array_elements(raw).filter_map(|of| Static::from_scalar(&of.ok()?));
+            Some(Static::Array(elements.collect()))
         }
-        AnyValueView::KeyValueList(_) | AnyValueView::Bytes(_) => Static::Array(Vec::new()),
-    })
+        AnyValueView::KeyValueList(_) | AnyValueView::Bytes(_) => Some(Static::Array(Vec::new())),
+        _ => Static::from_scalar(&value),
+    }
 }
 
 impl SpanValues for ArrivingSpan<'_> {
@@ -163,10 +150,8 @@ impl SpanValues for ArrivingSpan<'_> {
         index: usize,
         visit: &mut dyn FnMut(&str, Static),
     ) {
-        self.with_pairs(scope, index, |all| {
-            for pair in all {
-                to_static(pair.value).into_iter().for_each(|value| visit(pair.key, value));
-            }
-        });
+        for pair in self.pairs(scope, index).iter() {
+            to_static(pair.value).into_iter().for_each(|value| visit(pair.key, value));
+        }
     }
 }

@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
+use clew_api::PartialNotice;
 use clew_api::llm_usage::{LlmUsage, LlmUsageGroup, LlmUsageResponse};
 use clew_coordinator::MissingSources;
 use clew_model::TimeRange;
@@ -19,6 +20,8 @@ const GROUPS_MAX: usize = 1_000;
 
 /// The condition for the one span that stands for a call.
 const IS_CALL: &str = "genai:tokens != nil";
+
+const WITHOUT_COST: &str = "{ genai:cost = nil } | count_over_time()";
 
 /// The condition for any span that reports a call. An index decides it.
 pub(crate) fn reports_usage() -> String {
@@ -61,18 +64,12 @@ impl LlmUsageReader<'_> {
     ) -> Result<LlmUsageResponse, ServiceError> {
         type Add = fn(&mut LlmUsage, f64);
         let figures: [(&str, Add); 6] = [
-            ("count_over_time()", |of, value| add_count(&mut of.calls, value)),
-            ("sum_over_time(genai:tokens)", |of, value| add_count(&mut of.tokens, value)),
-            ("sum_over_time(genai:inputTokens)", |of, value| {
-                add_count(&mut of.input_tokens, value)
-            }),
-            ("sum_over_time(genai:outputTokens)", |of, value| {
-                add_count(&mut of.output_tokens, value)
-            }),
-            ("sum_over_time(genai:cost)", |of, value| *of.cost.get_or_insert(0.0) += value),
-            ("{ genai:cost = nil } | count_over_time()", |of, value| {
-                add_count(&mut of.calls_without_cost, value)
-            }),
+            ("count_over_time()", |of, n| add_count(&mut of.calls, n)),
+            ("sum_over_time(genai:tokens)", |of, n| add_count(&mut of.tokens, n)),
+            ("sum_over_time(genai:inputTokens)", |of, n| add_count(&mut of.input_tokens, n)),
+            ("sum_over_time(genai:outputTokens)", |of, n| add_count(&mut of.output_tokens, n)),
+            ("sum_over_time(genai:cost)", |of, cost| *of.cost.get_or_insert(0.0) += cost),
+            (WITHOUT_COST, |of, n| add_count(&mut of.calls_without_cost, n)),
         ];
         let by = Vec::from_iter(by.iter().map(FieldRef::to_string));
         let (mut total, mut groups) = (LlmUsage::default(), BTreeMap::<_, LlmUsage>::new());
@@ -91,14 +88,8 @@ impl LlmUsageReader<'_> {
         groups.sort_by_key(|group| Reverse(group.usage.tokens));
         let groups_total = groups.len();
         groups.truncate(GROUPS_MAX);
-        Ok(LlmUsageResponse {
-            by,
-            total,
-            groups,
-            groups_total,
-            query: calls.to_owned(),
-            ..Default::default()
-        })
+        let (query, partial) = (calls.to_owned(), PartialNotice::new(self.missing.message()));
+        Ok(LlmUsageResponse { by, total, groups, groups_total, query, partial })
     }
 
     /// The result of a query without groups.

@@ -6,9 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clew_catalog::{DocumentKind, SetDocument, SettingVersion};
-use clew_coordinator::DocumentFilter;
 use clew_model::{ErrorKind, TenantId};
-use clew_proto::metastore::v1::StoredDocument;
+use clew_proto::metastore::v1::{DocumentsRequest, StoredDocument};
 use clew_runtime::ServiceError;
 
 pub(crate) use self::cache::{DocumentCache, ParsedDocuments};
@@ -28,12 +27,14 @@ impl<T> DocumentCache<T> {
         let (known_revision, known) = self.0.lock().clone();
         // Without multitenancy, the documents of other tenants are left over from before.
         let only = (!ruler.config.multitenancy_enabled).then(TenantId::single);
-        let filter = DocumentFilter { kind, tenant: only.as_ref(), name: None, known_revision };
-        let read = ruler.deps.clock.timeout(METASTORE_TIMEOUT, ruler.coordinator.documents(filter));
-        let message = "the metastore does not respond";
-        let listing = read
-            .await
-            .ok_or_else(|| ServiceError::new(ErrorKind::Unavailable, "timeout", message))??;
+        let (tenant, kind) = (only.map(|of| of.to_string()).unwrap_or_default(), kind as u32);
+        let request = DocumentsRequest { tenant, kind, known_revision, ..Default::default() };
+        let read = ruler.coordinator.read_documents(&request);
+        let late = || {
+            ServiceError::new(ErrorKind::Unavailable, "timeout", "the metastore does not respond")
+        };
+        let listing =
+            ruler.deps.clock.timeout(METASTORE_TIMEOUT, read).await.ok_or_else(late)??;
         let entry = |stored: &StoredDocument| {
             let key = (TenantId::parse(&stored.tenant).ok()?, stored.name.clone());
             let parsed = match stored.content.is_empty() {

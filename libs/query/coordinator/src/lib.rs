@@ -52,7 +52,6 @@ mod split;
 mod timeout;
 
 pub use admin::deletion::{DeletionHook, DeletionResult};
-pub use admin::documents::{DocumentFilter, DocumentListing};
 pub use admin::named_values::{NameDeletionResult, NameFilter};
 pub use admin::series_deletion::SeriesDeletionRequest;
 pub use admin::slos::{RecountBounds, StoredRecords};

@@ -1,6 +1,7 @@
 //! What users write for a tenant: SLOs, alert rules, boards, markers and failure rules. The catalog
 //! keeps them as texts, which it does not parse.
 
+pub use clew_api::documents::DocumentKind;
 use clew_model::{TenantId, UnixNanos};
 
 use crate::setting_version::SettingVersion;
@@ -10,15 +11,6 @@ pub const DOCUMENT_NAME_BYTES_MAX: usize = 256;
 
 /// Maximum number of earlier versions of a document.
 pub const EARLIER_VERSIONS_MAX: usize = 10;
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum DocumentKind {
-    Slo = 0,
-    AlertRule = 1,
-    Board = 2,
-    Marker = 3,
-    FailureRule = 4,
-}
 
 /// What the catalog takes of one kind. It keeps all documents in memory, and queriers read those of
 /// a kind in one message.
@@ -30,17 +22,9 @@ pub struct DocumentLimits {
     pub total: usize,
 }
 
-impl DocumentKind {
-    pub const ALL: [DocumentKind; 5] =
-        [Self::Slo, Self::AlertRule, Self::Board, Self::Marker, Self::FailureRule];
-
-    /// The kind with this number in commands and messages.
-    pub fn from_number(number: u32) -> Option<DocumentKind> {
-        DocumentKind::ALL.into_iter().find(|kind| *kind as u32 == number)
-    }
-
-    pub const fn limits(self) -> DocumentLimits {
-        let (bytes, per_tenant, total) = match self {
+impl DocumentLimits {
+    pub const fn of(kind: DocumentKind) -> DocumentLimits {
+        let (bytes, per_tenant, total) = match kind {
             DocumentKind::Slo => (4 << 10, 200, 4_000),
             DocumentKind::AlertRule => (4 << 10, 500, 4_000),
             DocumentKind::Board => (16 << 10, 200, 1_000),
@@ -49,17 +33,6 @@ impl DocumentKind {
             DocumentKind::FailureRule => (1 << 10, 50, 500),
         };
         DocumentLimits { bytes, per_tenant, total }
-    }
-
-    /// The word for it in messages.
-    pub const fn noun(self) -> &'static str {
-        match self {
-            DocumentKind::Slo => "SLO",
-            DocumentKind::AlertRule => "alert rule",
-            DocumentKind::Board => "board",
-            DocumentKind::Marker => "marker",
-            DocumentKind::FailureRule => "failure rule",
-        }
     }
 }
 
@@ -99,6 +72,21 @@ pub struct SetDocument {
     pub author: String,
     /// If set, the command is refused unless the document still has this version.
     pub replaces: Option<SettingVersion>,
+}
+
+impl DocumentKey {
+    /// # Errors
+    /// Which limit the name or a version with this content exceeds.
+    pub fn check_sizes(&self, content: &str) -> Result<(), String> {
+        let (noun, bytes_max) = (self.kind.noun(), DocumentLimits::of(self.kind).bytes);
+        if !(1..=DOCUMENT_NAME_BYTES_MAX).contains(&self.name.len()) {
+            Err(format!("the name of the {noun} must have 1 to {DOCUMENT_NAME_BYTES_MAX} bytes"))
+        } else if content.len() > bytes_max {
+            Err(format!("the {noun} must have {bytes_max} bytes or less"))
+        } else {
+            Ok(())
+        }
+    }
 }
 
 impl SetDocument {

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use clew_catalog::DocumentKind;
-use clew_coordinator::{DeletedValues, DocumentFilter};
+use clew_coordinator::DeletedValues;
 use clew_incident::MuteRule;
 use clew_model::TenantId;
 use clew_runtime::ServiceError;
@@ -34,12 +34,8 @@ pub(super) async fn find_warnings(
         Some(warnings)
     };
     let found = api.deps.clock.timeout(TIMEOUT, Box::pin(find)).await.flatten();
-    found.unwrap_or_else(|| {
-        vec![
-            "rules and SLOs could not be checked for the value: try again with a dry run"
-                .to_owned(),
-        ]
-    })
+    let unchecked = "rules and SLOs could not be checked for the value: try again with a dry run";
+    found.unwrap_or_else(|| vec![unchecked.to_owned()])
 }
 
 /// The documents other than SLOs whose current version has one of the values.
@@ -50,8 +46,7 @@ async fn name_documents(
 ) -> Result<Vec<String>, ServiceError> {
     let mut warnings = Vec::new();
     for kind in DocumentKind::ALL.into_iter().filter(|kind| *kind != DocumentKind::Slo) {
-        for stored in api.coordinator.documents(DocumentFilter::new(tenant, kind)).await?.documents
-        {
+        for stored in api.coordinator.documents(tenant, kind, None).await? {
             let content = serde_json::from_str(&stored.content).unwrap_or_default();
             if values.occur_in_rule(&texts_in(&content)) {
                 let (noun, name) = (kind.noun(), stored.name);

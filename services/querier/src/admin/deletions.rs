@@ -135,7 +135,7 @@ fn parse_form(parameters: &QueryParams) -> Result<DeletionForm, ApiError> {
     check_scope(parameters)?;
     Ok(DeletionForm::Traces {
         trace_ids: parameters.all("traceID"),
-        q: parameters.get("q").map(str::to_owned),
+        q: parameters.text("q"),
         scope: parameters.scope(),
         range: params::parse_ends(parameters)?,
         dry_run,

@@ -26,7 +26,7 @@ impl QueryHandler for SloPreviewQuery {
     const ROUTE: &str = "slo_preview";
 
     fn parse(parameters: &QueryParams) -> Result<Self, ApiError> {
-        let text = |name| parameters.get(name).map(str::to_owned);
+        let text = |name| parameters.text(name);
         Ok(SloPreviewQuery {
             service: text("service"),
             namespace: text("namespace"),

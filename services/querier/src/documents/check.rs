@@ -4,7 +4,7 @@ use clew_api::alert_rules::AlertRuleDefinition;
 use clew_api::documents::Board;
 use clew_api::markers::{Marker, MarkerType};
 use clew_api::params::{TimeExpr, parse_duration};
-use clew_catalog::{DOCUMENT_NAME_BYTES_MAX, DocumentKey, DocumentKind, FeatureLevel};
+use clew_catalog::{DocumentKey, DocumentKind, FeatureLevel};
 use clew_config::yaml;
 use clew_failure_rules::FailureRule;
 use clew_model::time::format_rfc3339;
@@ -56,12 +56,7 @@ pub(super) async fn check_document(
         }
     };
     // The catalog checks these too, but a dry run does not get that far.
-    let (noun, bytes_max) = (key.kind.noun(), key.kind.limits().bytes);
-    if key.name.len() > DOCUMENT_NAME_BYTES_MAX || content.to_string().len() > bytes_max {
-        return Err(ApiError::bad_request(format!(
-            "the {noun} must have {bytes_max} bytes or less, and its name {DOCUMENT_NAME_BYTES_MAX}"
-        )));
-    }
+    key.check_sizes(&content.to_string()).map_err(ApiError::bad_request)?;
     Ok(CheckedDocument { content, warnings })
 }
 

@@ -67,6 +67,10 @@ impl QueryParams {
         (!found.1.is_empty()).then_some(found.1.as_str())
     }
 
+    pub(crate) fn text(&self, name: &str) -> Option<String> {
+        self.get(name).map(str::to_owned)
+    }
+
     pub(crate) fn iter(&self) -> impl Iterator<Item = (&str, &str)> {
         self.0.iter().map(|(name, value)| (name.as_str(), value.as_str()))
     }
@@ -116,9 +120,7 @@ impl QueryParams {
 
     /// `environment` and `namespace`.
     pub(crate) fn scope(&self) -> ScopeQuery {
-        let [environment, namespace] =
-            ["environment", "namespace"].map(|name| self.get(name).map(str::to_owned));
-        ScopeQuery { environment, namespace }
+        ScopeQuery { environment: self.text("environment"), namespace: self.text("namespace") }
     }
 
     /// `start`, `end` and `since`. As in Tempo, `since` only counts without `start`.

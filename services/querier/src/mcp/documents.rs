@@ -3,6 +3,7 @@
 use clew_api::alert_rules::AlertRulesQuery;
 use clew_api::documents::{DocumentKind, DocumentsQuery};
 use clew_api::markers::MarkersQuery;
+use clew_api::parse_variant;
 use serde_json::json;
 
 use super::call::ToolCall;
@@ -12,29 +13,26 @@ use crate::http::error::ApiError;
 
 pub(super) async fn list_documents(call: &ToolCall) -> Result<ToolReport, ApiError> {
     let (arguments, offset) = (&call.arguments, call.arguments.offset());
-    let kind =
-        arguments.text("kind").and_then(DocumentKind::parse).unwrap_or(DocumentKind::AlertRule);
-    let (page, list) = match (kind, arguments.text("name").map(str::to_owned)) {
+    let kind = arguments.text("kind").and_then(parse_variant).unwrap_or(DocumentKind::AlertRule);
+    let list = match (kind, arguments.text("name").map(str::to_owned)) {
         (DocumentKind::AlertRule, None) => {
             let (found, _) = call.query(AlertRulesQuery::default()).await?;
-            ("alerts", ReportList::page("rules", &found.rules, offset, compact))
+            ReportList::page("rules", &found.rules, offset, compact)
         }
         (DocumentKind::Marker, None) => {
             let query = MarkersQuery { range: arguments.window()?.range(), ..Default::default() };
-            let (found, _) = call.query(query).await?;
-            ("", ReportList::page("markers", &found.markers, offset, compact))
+            ReportList::page("markers", &call.query(query).await?.0.markers, offset, compact)
         }
         (_, name) => {
             let (found, _) = call.query(DocumentsQuery { kind: Some(kind), name }).await?;
-            let page = match kind {
-                DocumentKind::Slo => "slos",
-                DocumentKind::AlertRule => "alerts",
-                DocumentKind::Board => "boards",
-                DocumentKind::Marker => "",
-                DocumentKind::FailureRule => "failure-rules",
-            };
-            (page, ReportList::page("documents", &found.documents, offset, compact))
+            ReportList::page("documents", &found.documents, offset, compact)
         }
+    };
+    let page = match kind {
+        DocumentKind::Slo => "slos",
+        DocumentKind::AlertRule => "alerts",
+        DocumentKind::Board | DocumentKind::Marker => "boards",
+        DocumentKind::FailureRule => "failure-rules",
     };
     Ok(ToolReport::new(json!({}), call.link(page, None, &[])).with_list(list))
 }

@@ -1,6 +1,6 @@
 //! The tools `usage` and `llm_usage`.
 
-use clew_api::llm_usage::{LlmUsageGroup, LlmUsageQuery};
+use clew_api::llm_usage::LlmUsageQuery;
 use clew_api::usage::UsageQuery;
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -48,8 +48,8 @@ pub(super) async fn report_usage(call: &ToolCall) -> Result<ToolReport, ApiError
 }
 
 pub(super) async fn report_llm_usage(call: &ToolCall) -> Result<ToolReport, ApiError> {
-    let (window, text) =
-        (call.arguments.window()?, |name| call.arguments.text(name).map(str::to_owned));
+    let window = call.arguments.window()?;
+    let text = |name| call.arguments.text(name).map(str::to_owned);
     let query = LlmUsageQuery {
         range: if text("trace_id").is_some() { Default::default() } else { window.range() },
         scope: call.arguments.scope(),
@@ -59,16 +59,10 @@ pub(super) async fn report_llm_usage(call: &ToolCall) -> Result<ToolReport, ApiE
         by: text("by"),
     };
     let (found, note) = call.query(query).await?;
-    let list =
-        ReportList::page("groups", &found.groups, call.arguments.offset(), |of: &LlmUsageGroup| {
-            json!(of)
-        });
-    Ok(ToolReport::new(
-        json!({"by": found.by, "total": found.total}),
-        call.link("search", Some(window), &[("q", found.query)]),
-    )
-    .with_list(list.with_total(Some(found.groups_total)))
-    .with_notes(note))
+    let list = ReportList::page("groups", &found.groups, call.arguments.offset(), |of| json!(of));
+    let link = call.link("search", Some(window), &[("q", found.query)]);
+    let report = ToolReport::new(json!({"by": found.by, "total": found.total}), link);
+    Ok(report.with_list(list.with_total(Some(found.groups_total))).with_notes(note))
 }
 
 fn row<T: Serialize>(item: &T) -> Value {

@@ -20,7 +20,7 @@ pub(crate) enum DocumentCommand {
     /// List the documents with their authors
     List {
         /// slo, alert-rule, board, marker or failure-rule; default: all
-        #[arg(value_parser = kind)]
+        #[arg(value_parser = DocumentKind::parse)]
         kind: Option<DocumentKind>,
         #[command(flatten)]
         api: ApiArgs,
@@ -28,7 +28,7 @@ pub(crate) enum DocumentCommand {
     /// Print documents as a file for `clew document apply`
     Get {
         /// slo, alert-rule, board, marker or failure-rule; default: all
-        #[arg(value_parser = kind)]
+        #[arg(value_parser = DocumentKind::parse)]
         kind: Option<DocumentKind>,
         /// Only the one with this name
         name: Option<String>,
@@ -59,7 +59,7 @@ pub(crate) struct ApplyArgs {
 #[derive(Debug, Args)]
 pub(crate) struct NamedDocumentArgs {
     /// slo, alert-rule, board, marker or failure-rule
-    #[arg(value_parser = kind)]
+    #[arg(value_parser = DocumentKind::parse)]
     pub(crate) kind: DocumentKind,
     /// The name of the document
     pub(crate) name: String,
@@ -114,8 +114,4 @@ pub struct MarkArgs {
     pub(crate) author: AuthorArgs,
     #[command(flatten)]
     pub(crate) api: ApiArgs,
-}
-
-fn kind(text: &str) -> Result<DocumentKind, &'static str> {
-    DocumentKind::parse(text).ok_or("use slo, alert-rule, board, marker or failure-rule")
 }

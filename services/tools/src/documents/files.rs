@@ -1,6 +1,7 @@
 //! Reads the files of `clew document apply`. They have the form of the files in `querier.slo.path`,
 //! with a list for each kind of document.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use clew_api::documents::DocumentKind;
@@ -44,22 +45,16 @@ pub(super) fn read_entries(
     for (file, read) in files.iter().zip(clew_slo::read_files(&openslo, false)) {
         found.extend(convert_openslo(file, read, tenant).map_err(|why| format!("{file}: {why}"))?);
     }
-    let mut entries: Vec<FileEntry> = Vec::new();
-    for entry in found {
-        if let Some(first) =
-            entries.iter().find(|of| (of.kind, &of.name) == (entry.kind, &entry.name))
-        {
-            return Err(format!(
-                "{}: {:?} is already in {}",
-                entry.location, entry.name, first.location
-            ));
+    let mut seen = BTreeMap::new();
+    for FileEntry { location, kind, name, .. } in &found {
+        if let Some(first) = seen.insert((kind, name), location) {
+            return Err(format!("{location}: {name:?} is already in {first}"));
         }
-        entries.push(entry);
     }
-    match entries.is_empty() {
-        true => Err(format!("there are no documents in the files: {LISTS}")),
-        false => Ok(entries),
+    if found.is_empty() {
+        return Err(format!("there are no documents in the files: {LISTS}"));
     }
+    Ok(found)
 }
 
 fn convert_openslo(
@@ -105,26 +100,20 @@ fn parse_file(
             _ => return Err(format!("line {}: {LISTS}", document.root.line)),
         };
         for (key, node) in lists {
+            let line = node.line;
             match (DocumentKind::parse(key), &node.content) {
                 _ if key == "tenant" => {
-                    check_tenant(node.to_json().as_str(), &format!("line {}", node.line), tenant)?
+                    check_tenant(node.to_json().as_str(), &format!("line {line}"), tenant)?
                 }
-                (None, _) => {
-                    return Err(format!("line {}: unknown key {key:?}; {LISTS}", node.line));
-                }
+                (Err(_), _) => return Err(format!("line {line}: unknown key {key:?}; {LISTS}")),
                 // All entries are commented out.
-                (Some(_), YamlValue::Null) => {}
-                (Some(kind), YamlValue::List(items)) => {
+                (_, YamlValue::Null) => {}
+                (Ok(kind), YamlValue::List(items)) => {
                     for item in items {
                         entries.push(parse_entry(file, kind, item, tenant)?);
                     }
                 }
-                (Some(_), _) => {
-                    return Err(format!(
-                        "line {}: begin each entry of {key} with `- name:`",
-                        node.line
-                    ));
-                }
+                _ => return Err(format!("line {line}: begin each entry of {key} with `- name:`")),
             }
         }
     }
@@ -147,12 +136,8 @@ fn parse_entry(
 }
 
 fn check_tenant(named: Option<&str>, place: &str, tenant: Option<&str>) -> Result<(), String> {
-    match named.filter(|named| Some(*named) != tenant) {
-        Some(named) => {
-            Err(format!("{place}: this is for the tenant {named:?}: use --tenant {named}"))
-        }
-        None => Ok(()),
-    }
+    let Some(named) = named.filter(|named| Some(*named) != tenant) else { return Ok(()) };
+    Err(format!("{place}: this is for the tenant {named:?}: use --tenant {named}"))
 }
 
 #[cfg(test)]

@@ -29,6 +29,7 @@ pub const COST: &[&str] = &[
 const MODEL: &[&str] = &["gen_ai.response.model", "gen_ai.request.model", "llm.model_name"];
 const RESPONSE_ID: &[&str] = &["gen_ai.response.id"];
 const OPERATION: &[&str] = &["gen_ai.operation.name", "openinference.span.kind"];
+const AGENT_OPERATIONS: [&str; 4] = ["invoke_agent", "invoke_workflow", "AGENT", "CHAIN"];
 
 /// A span without any of these has no [`UsageReport`].
 pub fn usage_attributes() -> impl Iterator<Item = &'static str> {
@@ -70,24 +71,18 @@ pub fn read_usage<'a>(span: &SpanView<'a>) -> (Option<UsageReport<'a>>, bool) {
     let [input_tokens, output_tokens, total] = [INPUT_TOKENS, OUTPUT_TOKENS, TOTAL_TOKENS]
         .map(|names| number(names).unwrap_or(0.0) as i64);
     let operation = attributes.first_string(OPERATION);
+    let sum = input_tokens.saturating_add(output_tokens);
     let report = UsageReport {
         input_tokens,
         output_tokens,
-        tokens: Some(input_tokens.saturating_add(output_tokens))
-            .filter(|sum| *sum > 0)
-            .unwrap_or(total),
+        tokens: if sum > 0 { sum } else { total },
         cost: number(COST),
         model: attributes.first_string(MODEL),
         response_id: attributes.first_string(RESPONSE_ID),
-        is_of_agent: matches!(
-            operation,
-            Some("invoke_agent" | "invoke_workflow" | "AGENT" | "CHAIN")
-        ),
+        is_of_agent: operation.is_some_and(|name| AGENT_OPERATIONS.contains(&name)),
     };
     // Other programs have costs, too.
     let has_cost = report.cost > Some(0.0) && report.model.or(operation).is_some();
-    (
-        (report.tokens > 0 || has_cost).then_some(report),
-        matches!(operation, Some("execute_tool" | "TOOL")),
-    )
+    let is_tool = matches!(operation, Some("execute_tool" | "TOOL"));
+    ((report.tokens > 0 || has_cost).then_some(report), is_tool)
 }

@@ -84,18 +84,13 @@ impl ReleaseGate {
             ScopeLabels::new(&service.namespace, &service.environment).describe(&service.name);
         let previous = if previous_version.is_empty() { "no version" } else { previous_version };
         let requests = comparison.comparable_requests();
-        let (result, why) = match comparison.verdict {
-            verdict if verdict.is_worse() => {
-                (ReleaseCheckResult::Failed, verdict.text().to_owned())
-            }
-            verdict
-                if verdict == ReleaseVerdict::TooFewRequests || requests < self.requests_min =>
-            {
-                (ReleaseCheckResult::Unknown, format!("only {requests} requests can be compared"))
-            }
-            verdict => {
-                (ReleaseCheckResult::Passed, format!("{} in {requests} requests", verdict.text()))
-            }
+        let verdict = comparison.verdict;
+        let (result, why) = if verdict.is_worse() {
+            (ReleaseCheckResult::Failed, verdict.text().to_owned())
+        } else if verdict == ReleaseVerdict::TooFewRequests || requests < self.requests_min {
+            (ReleaseCheckResult::Unknown, format!("only {requests} requests can be compared"))
+        } else {
+            (ReleaseCheckResult::Passed, format!("{} in {requests} requests", verdict.text()))
         };
         (result, format!("{name}, {version} against {previous}: {why}"))
     }

@@ -59,13 +59,8 @@ pub async fn find_token_causes(
 impl ChangeReader<'_> {
     fn usage_reader(&mut self, minutes: &Range<Minute>, last: u32) -> LlmUsageReader<'_> {
         let range = time_range(&(minutes.start.max(minutes.end.saturating_sub(last))..minutes.end));
-        LlmUsageReader {
-            reader: self.reader,
-            range,
-            hints: "with(sample=true)",
-            is_brief: false,
-            missing: &mut self.missing,
-        }
+        let (reader, missing) = (self.reader, &mut self.missing);
+        LlmUsageReader { reader, range, hints: "with(sample=true)", is_brief: false, missing }
     }
 
     /// Most tenants have none, and are spared all further queries by this one.
@@ -73,10 +68,8 @@ impl ChangeReader<'_> {
         let window = self.timeline.window.clone();
         let last =
             if self.reader.has_many_spans(&window).await? { PROBED_MINUTES } else { u32::MAX };
-        let (query, missing) = (
-            format!("{{ {} }} | count_over_time()", reports_usage()),
-            &mut MissingSources::default(),
-        );
+        let query = format!("{{ {} }} | count_over_time()", reports_usage());
+        let missing = &mut MissingSources::default();
         Ok(LlmUsageReader { missing, ..self.usage_reader(&window, last) }.count(&query).await? > 0)
     }
 

@@ -14,8 +14,6 @@ use clew_traceql::ast::{MetricsExpr, MetricsFunction, MetricsQuery, QueryBody};
 use clew_traceql::series::SeriesLabels;
 use clew_traceql::{CompareOp, FieldExpr, FieldRef, ParsedQuery, Query};
 
-const DEFAULT_WINDOW_MINUTES: u32 = 5;
-
 /// The label of the series of the spans that lack the field which it is grouped by.
 pub(super) const NIL_LABEL: &str = "nil";
 
@@ -52,10 +50,8 @@ impl AlertRule {
             namespace: namespace.as_ref().map(label),
         };
         if let Some(condition) = scope.condition() {
-            restrict(
-                &mut query,
-                parse(&format!("{{ {condition} }}"))?.as_filter().unwrap_or(&FieldExpr::TRUE),
-            );
+            let in_scope = parse(&format!("{{ {condition} }}"))?;
+            restrict(&mut query, in_scope.as_filter().unwrap_or(&FieldExpr::TRUE));
         }
         let QueryBody::Metrics(expr) = query.body.clone() else {
             return Err("invalid query: add a function and a threshold, such as \
@@ -65,15 +61,11 @@ impl AlertRule {
         if expr.queries().iter().any(|of| matches!(of.function, MetricsFunction::Compare { .. })) {
             return Err("invalid query: compare() cannot alert; use count_over_time()".to_owned());
         }
-        let window = whole_minutes("window", definition.window.as_deref(), 1, DAY_MINUTES)?;
-        let pending = whole_minutes("for", definition.pending.as_deref(), 0, HOUR_MINUTES)?;
-        Ok(AlertRule {
-            query: query.into(),
-            expr,
-            window: window.unwrap_or(DEFAULT_WINDOW_MINUTES),
-            pending: pending.unwrap_or(0),
-            definition,
-        })
+        let window =
+            whole_minutes("window", definition.window.as_deref().unwrap_or("5m"), 1, DAY_MINUTES)?;
+        let pending =
+            whole_minutes("for", definition.pending.as_deref().unwrap_or("0m"), 0, HOUR_MINUTES)?;
+        Ok(AlertRule { query: query.into(), expr, window, pending, definition })
     }
 
     pub(super) fn severity(&self) -> AlertSeverity {
@@ -122,20 +114,12 @@ impl AlertRule {
 }
 
 /// Rollups count whole minutes, and answer most rules.
-fn whole_minutes(
-    name: &str,
-    text: Option<&str>,
-    min: u32,
-    max: u32,
-) -> Result<Option<u32>, String> {
-    let Some(text) = text else { return Ok(None) };
+fn whole_minutes(name: &str, text: &str, min: u32, max: u32) -> Result<u32, String> {
     let duration = parse_duration(name, text).map_err(|error| error.to_string())?;
     let is_whole = duration.as_nanos().is_multiple_of(60_000_000_000);
     let minutes = u32::try_from(duration.as_secs() / 60).ok();
-    match minutes.filter(|minutes| is_whole && (min..=max).contains(minutes)) {
-        None => Err(format!("invalid {name}: use whole minutes from {min}m to {}h", max / 60)),
-        minutes => Ok(minutes),
-    }
+    let valid = minutes.filter(|minutes| is_whole && (min..=max).contains(minutes));
+    valid.ok_or_else(|| format!("invalid {name}: use whole minutes from {min}m to {}h", max / 60))
 }
 
 #[cfg(test)]

@@ -1,5 +1,6 @@
 //! Runs the query of an alert rule, at most once a minute.
 
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -68,14 +69,11 @@ impl Ruler {
             Some(_) => known.history.retain(|at, _| at.saturating_add(rule.pending) >= minute),
             None => known.history.clear(),
         }
-        let evaluation = Box::pin(self.evaluate_rule(&key.0, rule, minute, &mut known));
-        let result = match deadline.checked_sub(began) {
-            Some(left) => clock.timeout(left, evaluation).await,
-            None => {
-                drop(evaluation);
-                None
-            }
-        };
+        let mut result = None;
+        if let Some(left) = deadline.checked_sub(began) {
+            let evaluation = Box::pin(self.evaluate_rule(&key.0, rule, minute, &mut known));
+            result = clock.timeout(left, evaluation).await;
+        }
         let is_late = result.is_none();
         let result = result.unwrap_or_else(|| Ok(RuleResult::failed(OUT_OF_TIME.to_owned())));
         let result = result.unwrap_or_else(|error| RuleResult::failed(error.message));
@@ -119,18 +117,14 @@ impl Ruler {
             if unproven.is_empty() {
                 break;
             }
-            let returned = match known.history.get(&earlier) {
-                Some(returned) => returned.clone(),
-                None => {
+            let returned = match known.history.entry(earlier) {
+                Entry::Occupied(returned) => returned.get().clone(),
+                Entry::Vacant(unknown) => {
                     let (found, _) = self.run_rule(tenant, rule, earlier).await?;
-                    let returned = found.alerts.into_keys().collect();
-                    match found.problem {
-                        None => known.history.entry(earlier).or_insert(returned).clone(),
-                        problem => {
-                            result.problem = result.problem.or(problem);
-                            returned
-                        }
-                    }
+                    let (returned, is_complete) =
+                        (found.alerts.into_keys().collect(), found.problem.is_none());
+                    result.problem = result.problem.or(found.problem);
+                    if is_complete { unknown.insert(returned).clone() } else { returned }
                 }
             };
             for (id, alert) in result.alerts.iter_mut().filter(|(id, _)| unproven.contains(id)) {
@@ -187,12 +181,8 @@ impl Ruler {
         for count in &counts {
             let counted = self.query_windows(tenant, count, windows, 0).await?;
             missing.merge(counted.missing);
-            lacks_data &= counted
-                .value
-                .series
-                .iter()
-                .flat_map(|of| &of.values)
-                .all(|of| of.is_nan() || *of == 0.0);
+            let mut values = counted.value.series.iter().flat_map(|of| &of.values);
+            lacks_data &= values.all(|of| of.is_nan() || *of == 0.0);
         }
         let mut problem =
             missing.causes().map(|causes| format!("some spans cannot be read: {causes}"));
@@ -261,7 +251,6 @@ fn series_id(series: &StepSeries) -> SeriesId {
 
 pub(super) fn series_labels(series: &StepSeries) -> BTreeMap<String, String> {
     let labels = series.labels.iter().filter(|(name, _)| &**name != NAME_LABEL);
-    labels
-        .map(|(name, value)| (name.to_string(), shorten(&value.text(), LABEL_CHARS_MAX)))
-        .collect()
+    let texts = labels.map(|(name, of)| (name.to_string(), shorten(&of.text(), LABEL_CHARS_MAX)));
+    texts.collect()
 }

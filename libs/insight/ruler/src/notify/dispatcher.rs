@@ -134,14 +134,9 @@ impl<'a> AlertDispatcher<'a> {
             };
             for alert in alerts.iter().filter(is_unrouted) {
                 let (name, owner) = (alert.labels.get(self.source.label()), alert.owner.as_deref());
-                match self.source {
-                    _ if logged.contains(&alert.labels) => {}
-                    AlertSource::Slo => {
-                        tracing::warn!(%tenant, slo = name, owner, "no receiver takes the page of an SLO");
-                    }
-                    AlertSource::Rule => {
-                        tracing::warn!(%tenant, rule = name, owner, "no receiver takes the page of a rule");
-                    }
+                if !logged.contains(&alert.labels) {
+                    let of = if self.source == AlertSource::Slo { "an SLO" } else { "a rule" };
+                    tracing::warn!(%tenant, name, owner, "no receiver takes the page of {of}");
                 }
                 self.unrouted.insert(alert.labels.clone());
             }

@@ -2,59 +2,41 @@
 
 use clew_catalog::{CommandError, DocumentKind, FeatureLevel, SetDocument};
 use clew_model::TenantId;
-use clew_proto::metastore::v1::{DocumentsRequest, StoredDocument};
+use clew_proto::metastore::v1::{DocumentsRequest, DocumentsResponse, StoredDocument};
 use clew_runtime::ServiceError;
 
 use crate::coordinator::QueryCoordinator;
 
-/// Which documents to read.
-#[derive(Debug, Clone, Copy)]
-pub struct DocumentFilter<'a> {
-    pub kind: DocumentKind,
-    /// `None` for all tenants.
-    pub tenant: Option<&'a TenantId>,
-    /// With a name, the document has its earlier versions.
-    pub name: Option<&'a str>,
-    /// Documents that have not changed since this revision come without their content.
-    pub known_revision: u64,
-}
-
-impl<'a> DocumentFilter<'a> {
-    pub const fn new(tenant: &'a TenantId, kind: DocumentKind) -> Self {
-        DocumentFilter { kind, tenant: Some(tenant), name: None, known_revision: 0 }
-    }
-}
-
-#[derive(Debug, Default)]
-pub struct DocumentListing {
-    /// Sorted by tenant and name.
-    pub documents: Vec<StoredDocument>,
-    /// The revision of the catalog at which they were read.
-    pub revision: u64,
-}
-
 impl QueryCoordinator {
+    /// The documents of a kind, sorted by name. With a name, only that one, with its earlier versions.
+    ///
     /// # Errors
     /// [`ServiceError`] if the metastore is unavailable.
     pub async fn documents(
         &self,
-        DocumentFilter { kind, tenant, name, known_revision }: DocumentFilter<'_>,
-    ) -> Result<DocumentListing, ServiceError> {
-        let request = DocumentsRequest {
-            records_of: String::new(),
-            kind: kind as u32,
-            tenant: tenant.map(TenantId::to_string).unwrap_or_default(),
-            name: name.map(str::to_owned),
-            known_revision,
-        };
-        let mut response = self.compaction_client().slos(request).await?.into_inner();
+        tenant: &TenantId,
+        kind: DocumentKind,
+        name: Option<&str>,
+    ) -> Result<Vec<StoredDocument>, ServiceError> {
+        let (tenant, kind, name) = (tenant.to_string(), kind as u32, name.map(str::to_owned));
+        let request = DocumentsRequest { tenant, kind, name, ..DocumentsRequest::default() };
+        Ok(self.read_documents(&request).await?.documents)
+    }
+
+    /// # Errors
+    /// [`ServiceError`] if the metastore is unavailable.
+    pub async fn read_documents(
+        &self,
+        request: &DocumentsRequest,
+    ) -> Result<DocumentsResponse, ServiceError> {
+        let mut response = self.compaction_client().slos(request.clone()).await?.into_inner();
         // During an upgrade, a member of the metastore may ignore the filter.
         response.documents.retain(|document| {
-            document.kind == kind as u32
-                && tenant.is_none_or(|tenant| tenant.as_str() == document.tenant)
-                && name.is_none_or(|name| name == document.name)
+            document.kind == request.kind
+                && (request.tenant.is_empty() || request.tenant == document.tenant)
+                && request.name.as_ref().is_none_or(|name| *name == document.name)
         });
-        Ok(DocumentListing { documents: response.documents, revision: response.revision })
+        Ok(response)
     }
 
     /// # Errors

@@ -176,11 +176,8 @@ impl QueryCoordinator {
             Ok(QueryBody::Metrics(MetricsExpr::Query(query))) => query.pipeline.to_string(),
             _ => "{}".to_owned(),
         };
-        let count = if *limit == 0 {
-            COMPUTED_VALUES_MAX
-        } else {
-            COMPUTED_VALUES_MAX.min(limit.saturating_add(2))
-        };
+        let wanted = if *limit == 0 { u32::MAX } else { limit.saturating_add(2) };
+        let count = wanted.min(COMPUTED_VALUES_MAX);
         let query =
             format!("{spans} | count_over_time() by ({field}) | topk({count}) with(sample=true)");
         let (start, end) = range.map(|range| (range.start.0, range.end.0)).unzip();

@@ -22,10 +22,9 @@ impl SelectedRows<'_> {
         let codes =
             Vec::from_iter(values.map(|of| column.names.intern(&field.apply_functions(of.0))));
         let none = column.names.intern(&Static::Nil);
-        column
-            .codes
-            .iter_mut()
-            .for_each(|of| *of = codes.get(*of as usize).copied().unwrap_or(none));
+        for code in &mut column.codes {
+            *code = codes.get(*code as usize).copied().unwrap_or(none);
+        }
         if field.is_event() {
             // The column has the first event with the attribute, but a later one may have the path.
             let several = self.index.rows_with_several_events()?;

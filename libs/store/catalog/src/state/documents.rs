@@ -6,7 +6,7 @@ use clew_model::{TenantId, UnixNanos, inject_bug};
 
 use super::CatalogState;
 use crate::document::{
-    DOCUMENT_NAME_BYTES_MAX, Document, DocumentKey, DocumentKind, DocumentVersion,
+    DOCUMENT_NAME_BYTES_MAX, Document, DocumentKey, DocumentKind, DocumentLimits, DocumentVersion,
     EARLIER_VERSIONS_MAX, SetDocument,
 };
 use crate::feature::FeatureLevel;
@@ -18,8 +18,12 @@ impl CatalogState {
         &mut self,
         command: SetDocument,
     ) -> Result<CommandOutcome, CommandError> {
-        check_sizes(&command)?;
         let SetDocument { key, content, author, replaces } = command;
+        key.check_sizes(&content).map_err(|reason| CommandError::Invalid { reason })?;
+        if author.len() > DOCUMENT_NAME_BYTES_MAX {
+            let reason = format!("the author must have {DOCUMENT_NAME_BYTES_MAX} bytes or less");
+            return Err(CommandError::Invalid { reason });
+        }
         let stored = self.documents.get(&key).map_or("", |document| &document.current.content);
         let new = SettingVersion::of_document(&content);
         SettingVersion::of_document(stored).check_change(replaces, new)?;
@@ -50,7 +54,7 @@ impl CatalogState {
     /// Pipelines add markers for ever, so a new one takes the place of its tenant's oldest. Notes on
     /// incidents only give way while they are the majority.
     fn make_room_for_document(&mut self, key: &DocumentKey) -> Result<(), CommandError> {
-        let (limits, noun) = (key.kind.limits(), key.kind.noun());
+        let (limits, noun) = (DocumentLimits::of(key.kind), key.kind.noun());
         let own = || self.documents(Some(&key.tenant), key.kind);
         let (what, limit) = if own().count() >= limits.per_tenant {
             (format!("{noun}s of a tenant"), limits.per_tenant)
@@ -97,27 +101,13 @@ impl CatalogState {
     }
 }
 
-fn check_sizes(SetDocument { key, content, author, .. }: &SetDocument) -> Result<(), CommandError> {
-    let (noun, bytes_max) = (key.kind.noun(), key.kind.limits().bytes);
-    let reason = if key.name.is_empty() || key.name.len() > DOCUMENT_NAME_BYTES_MAX {
-        format!("the name of the {noun} must have 1 to {DOCUMENT_NAME_BYTES_MAX} bytes")
-    } else if author.len() > DOCUMENT_NAME_BYTES_MAX {
-        format!("the author must have {DOCUMENT_NAME_BYTES_MAX} bytes or less")
-    } else if content.len() > bytes_max {
-        format!("the {noun} must have {bytes_max} bytes or less")
-    } else {
-        return Ok(());
-    };
-    Err(CommandError::Invalid { reason })
-}
-
 /// The versions of a document that stay when it is replaced.
 fn kept_versions(Document { key, current, earlier, .. }: Document) -> Vec<DocumentVersion> {
     inject_bug!("bug::document_forgets_versions", return Vec::new());
     let mut bytes = 0;
     let fits = |version: &DocumentVersion| {
         bytes += version.content.len();
-        bytes <= 2 * key.kind.limits().bytes
+        bytes <= 2 * DocumentLimits::of(key.kind).bytes
     };
     std::iter::once(current).chain(earlier).take(EARLIER_VERSIONS_MAX).take_while(fits).collect()
 }
@@ -155,7 +145,7 @@ mod tests {
         assert_eq!(first(&reopened, Board), Document { revision: 20, ..stored });
 
         for letter in ["a", "b", "c", "d"] {
-            assert!(set(state, Board, "a", &letter.repeat(Board.limits().bytes)));
+            assert!(set(state, Board, "a", &letter.repeat(DocumentLimits::of(Board).bytes)));
         }
         assert_eq!(first(state, Board).earlier.len(), 2);
         assert!(set(state, Board, "a", "") && set(state, Board, "a", "new"));
@@ -187,7 +177,7 @@ mod tests {
     fn only_a_marker_takes_the_place_of_the_oldest() {
         let state = &mut catalog(9);
         for (kind, is_taken, oldest) in [(Board, false, "0000"), (Marker, true, "0001")] {
-            let limit = kind.limits().per_tenant;
+            let limit = DocumentLimits::of(kind).per_tenant;
             assert!((0..limit).all(|number| set(state, kind, &format!("{number:04}"), "{}")));
             assert_eq!(set(state, kind, "one more", "{}"), is_taken);
             assert_eq!(state.documents(None, kind).count(), limit);
@@ -197,7 +187,7 @@ mod tests {
 
     #[test]
     fn markers_and_notes_each_keep_half_of_the_room() {
-        let (state, limit) = (&mut catalog(9), Marker.limits().per_tenant);
+        let (state, limit) = (&mut catalog(9), DocumentLimits::of(Marker).per_tenant);
         let note = r#"{"text":"a","incident":"b"}"#;
         assert!(set(state, Marker, "a note", note));
         assert!((0..limit).all(|number| set(state, Marker, &format!("deploy {number}"), "{}")));

@@ -7,11 +7,11 @@ use clew_model::TenantId;
 
 use super::{CatalogState, SloRecord};
 use crate::command::RecordSlo;
-use crate::document::DocumentKind;
+use crate::document::{DocumentKind, DocumentLimits};
 use crate::outcome::{CommandError, CommandOutcome};
 
 /// Each SLO of a tenant can have a record.
-const TENANT_RECORDS_MAX: usize = DocumentKind::Slo.limits().per_tenant;
+const TENANT_RECORDS_MAX: usize = DocumentLimits::of(DocumentKind::Slo).per_tenant;
 
 /// Maximum number of records of all tenants.
 const RECORDS_MAX: usize = 2_000;

@@ -270,7 +270,7 @@ fn every_process_learns_the_limits_of_tenants() {
 fn slos_stay_until_they_or_their_tenant_are_removed() {
     let mut state = catalog_with_open_logs(1);
     let set = |name: &str, content: &str| set_slo(tenant(0), name, content).into_command();
-    let limits = DocumentKind::Slo.limits();
+    let limits = DocumentLimits::of(DocumentKind::Slo);
     let names = |state: &CatalogState| -> Vec<String> {
         reopened(state).documents(None, DocumentKind::Slo).map(|of| of.key.name.clone()).collect()
     };
@@ -396,7 +396,7 @@ fn records_of_slos_are_bounded_and_go_with_their_tenant() {
         refusal(&mut state, &record(0, SLO_RECORD_BYTES_MAX + 1)),
         CommandError::Invalid { .. }
     ));
-    for key in 0..DocumentKind::Slo.limits().per_tenant as u64 {
+    for key in 0..DocumentLimits::of(DocumentKind::Slo).per_tenant as u64 {
         assert_eq!(apply(&mut state, &record(key, 1)), CommandOutcome::TenantSet);
     }
     assert!(matches!(refusal(&mut state, &record(999, 1)), CommandError::Full { .. }));

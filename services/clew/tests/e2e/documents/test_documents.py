@@ -102,7 +102,7 @@ def test_the_ten_versions_before_the_current_one_are_kept(server: Clew) -> None:
     ("alert-rules/a", RULE | {"description": "x" * 5_000}, "4096 bytes or less"),
     ("boards/a", {"panels": [PANEL] * 31}, "30 panels"),
     ("boards/a", [], "mapping"),
-    ("boards/" + "x" * 257, {"panels": []}, "its name 256"),
+    ("boards/" + "x" * 257, {"panels": []}, "the name of the board must have 1 to 256 bytes"),
     ("markers/a", {"text": " "}, "text is empty"),
     ("markers/a", {"text": "a", "time": "lunch"}, "lunch"),
 ], ids=range(10))

@@ -68,10 +68,8 @@ impl RollupReader<'_> {
         selection: RollupSelection,
     ) -> ReadResult<SharedRollup> {
         let rollup = self.scope.context.compute(move || whole.0.rollup.select(&selection)).await?;
-        let (part, mut reservation) = (
-            PartialRollup { rollup, ..PartialRollup::default() },
-            memory_budget::new_reservation(),
-        );
+        let part = PartialRollup { rollup, ..PartialRollup::default() };
+        let mut reservation = memory_budget::new_reservation();
         reservation.set(part.bytes()).await?;
         Ok(Arc::new((part, reservation)))
     }

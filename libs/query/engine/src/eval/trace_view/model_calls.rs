@@ -62,24 +62,16 @@ pub(super) fn find_model_calls<'a>(view: &TraceView<'a>) -> BTreeMap<usize, Usag
         } else if let Some(report) = report {
             calls.insert(at, (at, report));
             let (has_cost, last) = (report.cost > Some(0.0), (spans[at].period().end, at));
-            below.add(InnerCalls {
-                count: 1,
-                tokens: report.tokens,
-                has_cost,
-                is_direct: true,
-                last,
-            });
+            let tokens = report.tokens;
+            below.add(InnerCalls { count: 1, tokens, has_cost, is_direct: true, last });
         }
         below.is_direct &= !is_tool;
         view.parent(at).into_iter().for_each(|parent| inner[parent].add(below));
     }
     for &at in &order {
         // A sender writes 0 for a price that it does not know, so an outer cost replaces that.
-        cost_per_token[at] = view
-            .parent(at)
-            .and_then(|of| cost_per_token[of])
-            .filter(|cost| *cost > 0.0)
-            .or(cost_per_token[at]);
+        let outer = view.parent(at).and_then(|of| cost_per_token[of]);
+        cost_per_token[at] = outer.filter(|cost| *cost > 0.0).or(cost_per_token[at]);
         if let Some(((_, call), each)) = calls.get_mut(&at).zip(cost_per_token[at]) {
             call.cost = Some(each * call.tokens as f64);
         }
