@@ -50,10 +50,12 @@ impl SourceWaves {
         SourceWaves { sources_max, limit, next_traces, ..SourceWaves::default() }
     }
 
-    /// How many of the `unread` sources, in their order, are in the next wave.
+    /// How many of the `unread` sources, in their order, are in the next wave. The first `needed` ones have
+    /// to be read whatever the others yield.
     pub(super) fn next_size<'a>(
         &mut self,
         unread: impl Iterator<Item = &'a SourceInfo>,
+        needed: usize,
         limits: &QueryLimits,
         remaining: Option<Duration>,
     ) -> usize {
@@ -64,7 +66,7 @@ impl SourceWaves {
             traces = traces.saturating_add(source.traces);
             bytes = bytes.saturating_add(source.bytes);
             let is_full = count >= limits.sources_at_once && bytes >= WAVE_BYTES_MAX;
-            if is_full || traces >= self.next_traces {
+            if is_full || count >= needed && traces >= self.next_traces {
                 break;
             }
         }

@@ -217,6 +217,24 @@ fn a_search_with_enough_matches_only_waits_for_the_blocks_that_overlap_them() {
 }
 
 #[test]
+fn a_block_with_hardly_any_spans_in_the_range_does_not_widen_the_next_wave() {
+    simulate(&OVERLAPPING, |bucket| async move {
+        // The range has one trace of the last block.
+        let end = 15 * BLOCK_SPANS + TRACE_SPANS;
+        let request = SearchRequest {
+            query: "{ name = `often` }".to_owned(),
+            end_unix_nanos: end,
+            limit: 5,
+            spans_per_spanset: 1,
+            ..SearchRequest::default()
+        };
+        let cost = bucket.search(&SearchPlan::from_request(&request).unwrap()).await;
+        assert_eq!(cost.found, Vec::from_iter((1..=5).map(|traces| end - traces * TRACE_SPANS)));
+        assert_eq!(cost.reads[..13], [0; 13]);
+    });
+}
+
+#[test]
 fn a_lookup_by_id_opens_64_blocks_at_once() {
     simulate(&MANY, |bucket| async move {
         let id = TraceId(u128::from(0x9e37_79b9_7f4a_7c15_u64).to_be_bytes());

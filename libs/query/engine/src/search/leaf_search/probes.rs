@@ -7,6 +7,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use clew_model::TraceId;
 use futures::FutureExt;
 use futures::future::{BoxFuture, Either, select};
 use futures::stream::{FuturesUnordered, StreamExt};
@@ -74,8 +75,11 @@ impl<'a> LeafSearch<'a> {
         let unread = self.unread_sources.iter().rev().map(|at| sources[*at].info());
         let unread =
             unread.take_while(|info| threshold.is_none_or(|key| order.source_key_min(info) <= key));
+        // Each source that reaches beyond the range may have its first trace, or hardly any of its spans.
+        let first = order.bounds(TraceId([0; 16]), plan.range().start.0, plan.range().end.0).best.0;
+        let needed = unread.clone().take_while(|info| order.source_key_min(info) <= first).count();
         let remaining = self.deadline.map(SearchDeadline::remaining);
-        let size = self.waves.next_size(unread, &self.engine.limits, remaining).max(1);
+        let size = self.waves.next_size(unread, needed, &self.engine.limits, remaining).max(1);
         let wave = self.unread_sources.split_off(self.unread_sources.len() - size);
         // The newest first, in case their reads have to queue.
         for &at in wave.iter().rev() {
