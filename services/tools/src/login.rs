@@ -23,6 +23,8 @@ use crate::terminal::{escape, print_note};
 
 /// How long the user may take in the browser.
 const TIMEOUT: Duration = Duration::from_secs(600);
+
+/// How long the command stays after that, so that the browser gets its response.
 const RESPONSE_TIME: Duration = Duration::from_millis(300);
 
 fn connect(args: &SignOutArgs) -> Result<(Client, Url), String> {
@@ -79,7 +81,6 @@ async fn receive_code(listener: TcpListener, state: String) -> Result<String, St
     let router = axum::Router::new().route("/", axum::routing::get(receive));
     let answered = async {
         let answer = answers.recv().await;
-        // The browser gets its response meanwhile.
         Clock::system().sleep(RESPONSE_TIME).await;
         answer
     };

@@ -19,7 +19,7 @@ pub(crate) use self::legacy::TagMatcher;
 pub use self::value_selectors::ValueSelector;
 
 use crate::eval::pipeline::{
-    CompiledPipeline, PipelineFilter, as_single_filter, fragment_prefilter,
+    CompiledPipeline, PipelineFilter, TraceSize, as_single_filter, fragment_prefilter,
 };
 use crate::eval::sample_weights::SampleWeightSource;
 use crate::metrics::is_local_filter;
@@ -282,9 +282,10 @@ impl SearchPlan {
         self.0.spans_per_spanset
     }
 
-    /// The pipeline, if some traces are too small to match it.
-    pub(crate) fn pipeline_with_size_min(&self) -> Option<&CompiledPipeline> {
-        self.0.selection.pipeline.as_deref().filter(|pipeline| pipeline.has_size_min())
+    /// Whether a whole trace with this many spans can match.
+    pub(crate) fn admits_spans(&self, spans: u32) -> bool {
+        let size = TraceSize { spans: spans.into(), nanos: u64::MAX };
+        self.0.selection.pipeline.as_ref().is_none_or(|pipeline| pipeline.admits_size(size))
     }
 
     /// Whether a whole trace with this duration in nanoseconds can match.

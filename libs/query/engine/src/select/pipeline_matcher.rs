@@ -126,8 +126,7 @@ impl<'a, I: RowIndex> PipelineMatcher<'a, I> {
         traces: &'t [CandidateTrace],
     ) -> Result<Cow<'t, [CandidateTrace]>, BlockError> {
         let (index, pipeline) = (self.index, self.pipeline);
-        // A Zipkin span may last longer than any of its parts.
-        if !pipeline.has_size_min() || index.has_zipkin_spans() {
+        if !pipeline.has_size_min() {
             return Ok(Cow::Borrowed(traces));
         }
         // Counting the candidate spans only pays if `by` would have to decode them.
@@ -135,8 +134,11 @@ impl<'a, I: RowIndex> PipelineMatcher<'a, I> {
         let candidates = filter.map(|filter| self.filter(filter).candidates()).transpose()?;
         let candidates = candidates.and_then(|of| of.set.as_some());
         let candidates = candidates.map(|rows| FilterRows::new(rows.clone(), index));
+        // A Zipkin span may last longer than any of its parts.
+        let has_parts = index.has_zipkin_spans();
         let may_match = |trace: &&CandidateTrace| {
-            let nanos = trace.end.0.saturating_sub(trace.start.0);
+            let nanos =
+                if has_parts { u64::MAX } else { trace.end.0.saturating_sub(trace.start.0) };
             let admits = |spans| pipeline.admits_size(TraceSize { spans, nanos });
             let count = |of| Some(index.trace_rows(trace.ordinal)?.matching_positions(of).len());
             admits(trace.spans.into())

@@ -7,7 +7,6 @@ use clew_model::{TimeInterval, TimeRange, TraceId, UnixNanos};
 use clew_proto::query::v1::{SearchResponse, SplitTraceExtent};
 
 use super::split_set::SplitSet;
-use crate::eval::pipeline::TraceSize;
 use crate::plan::SearchPlan;
 use crate::search::order::{RankBounds, SortField, TraceRank};
 use crate::select::candidate_trace::CandidateTrace;
@@ -185,7 +184,7 @@ impl SplitCandidateQueue {
     /// [rank them by all their fragments](Self::rerank).
     pub fn to_rerank(&self, merged: &SearchResponse, plan: &SearchPlan) -> Option<SplitSet> {
         let threshold = threshold_rank(merged, plan);
-        if threshold.is_none() && plan.pipeline_with_size_min().is_none() {
+        if threshold.is_none() && plan.admits_spans(1) {
             return None;
         }
         let ahead = self.waiting.iter().filter(|best| threshold.is_none_or(|last| **best <= last));
@@ -194,14 +193,11 @@ impl SplitCandidateQueue {
     }
 
     /// Moves back the traces that began long before their matching fragments. `extents` has those of
-    /// `ids` that overlap the time range, so the others are dropped, as are those that are too small.
+    /// `ids` that overlap the time range, so the others are dropped, as are those with too few spans.
     pub fn rerank(&mut self, ids: &SplitSet, extents: Vec<SplitTraceExtent>, plan: &SearchPlan) {
         let extents = SplitExtents::from_messages(extents);
-        let pipeline = plan.pipeline_with_size_min();
-        let may_match = |of: &JoinedExtent| {
-            let size = TraceSize { spans: of.spans_max.into(), nanos: of.period.nanos() };
-            !of.is_complete(plan.range()) || pipeline.is_none_or(|it| it.admits_size(size))
-        };
+        let may_match =
+            |of: &JoinedExtent| plan.admits_spans(of.spans_max) || !of.is_complete(plan.range());
         self.waiting
             .retain(|(_, id)| !ids.contains(id) || extents.0.get(id).is_some_and(may_match));
         for (key, id) in &mut self.waiting {
