@@ -38,15 +38,20 @@ await run({
     await page.locator('.board-panels .chart-mark').first().waitFor({ state: 'attached' });
     await assertNoOverflow(page);
 
-    const versions = count => button(page, 'Restore').nth(count - 2).waitFor();
+    // The board and its versions are loaded apart, so each step waits for both.
+    const panel = at => page.locator('.board-panels').getByRole('heading').nth(at);
+    const shows = async (first, count) => {
+      await panel(0).filter({ hasText: first }).waitFor();
+      await button(page, 'Restore').nth(count - 2).waitFor();
+    };
     await button(page, 'Edit').click();
     await button(page, 'Move up').last().click();
-    await versions(3);
+    await shows('Failures', 3);
     await button(page, 'Remove').first().click();
-    await versions(4);
+    await shows('Requests', 4);
     assert.equal(await button(page, 'Remove').count(), 1);
     await button(page, 'Restore').first().click();
-    await versions(5);
+    await shows('Failures', 5);
     await assertNoOverflow(page);
   },
 
