@@ -40,7 +40,7 @@ impl<T: Copy> NameCache<T> {
 /// Tells by the number of its name whether a service is in a set.
 struct SelectedServices<'a> {
     set: &'a ServiceSet,
-    /// A set may name hundreds of services, and each chunk of a rollup has as many.
+    /// The names of [`ServiceSet::Named`]. There may be hundreds, too many for a linear search.
     named: HashSet<&'a str>,
     known: NameCache<bool>,
 }

@@ -175,7 +175,7 @@ impl HeadSumsWriter {
     }
 }
 
-/// Whether so few entries have arrived since the `earlier` cuts that an increment is cheaper.
+/// Whether an increment on top of the `earlier` cuts is cheaper than a full update.
 fn has_few_new_entries(earlier: &[Cut], later: &[Cut]) -> bool {
     let new = earlier.iter().zip(later).map(|(from, to)| to.upto.saturating_sub(from.upto));
     let in_heads = later.iter().map(|cut| cut.upto.saturating_sub(cut.watermark));

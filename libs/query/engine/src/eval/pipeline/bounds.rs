@@ -8,7 +8,7 @@ use super::{
     ScalarPlan, SpansetPlan,
 };
 
-/// At most how many spans a trace has, and how long it lasts.
+/// Upper bounds on the span count and the duration of a trace.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct TraceSize {
     pub(crate) spans: u64,
@@ -16,7 +16,7 @@ pub(crate) struct TraceSize {
 }
 
 impl CompiledPipeline {
-    /// False if some stage needs a larger aggregate than such a trace can have.
+    /// Whether a trace of this size can match. One with 10 spans cannot pass `count() > 10`.
     pub(crate) fn admits_size(&self, size: TraceSize) -> bool {
         self.stages.iter().all(|stage| match stage {
             CompiledStage::Scalar(filter) => filter.admits_size(size),
@@ -24,12 +24,12 @@ impl CompiledPipeline {
         })
     }
 
-    /// Whether some traces are too small to match.
+    /// Whether the pipeline requires a minimum number of spans or a minimum duration.
     pub(crate) fn has_size_min(&self) -> bool {
         !self.admits_size(TraceSize { spans: 1, nanos: 0 })
     }
 
-    /// The filter that is its first stage. No stage adds spans, so aggregates only see those that pass it.
+    /// The index of the filter that the pipeline starts with. Later stages only see the spans that pass it.
     pub(crate) fn first_filter(&self) -> Option<usize> {
         match self.stages.first()? {
             CompiledStage::Spansets(SpansetPlan::Filter(first)) => Some(*first),

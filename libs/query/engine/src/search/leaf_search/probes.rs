@@ -75,7 +75,7 @@ impl<'a> LeafSearch<'a> {
         let unread = self.unread_sources.iter().rev().map(|at| sources[*at].info());
         let unread =
             unread.take_while(|info| threshold.is_none_or(|key| order.source_key_min(info) <= key));
-        // Each source that reaches beyond the range may have its first trace, or hardly any of its spans.
+        // Any source that extends past the range may hold the first result, so all of them must be read.
         let first = order.bounds(TraceId([0; 16]), plan.range().start.0, plan.range().end.0).best.0;
         let needed = unread.clone().take_while(|info| order.source_key_min(info) <= first).count();
         let remaining = self.deadline.map(SearchDeadline::remaining);
